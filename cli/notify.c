@@ -22,9 +22,10 @@ static const char usage[] =
     "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
     "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
     "MODIFY, ATTRIB, MOVED_FROM, MOVED_TO and DELETE_SELF. A removal raises MOVED_FROM. A rename\n"
-    "raises MOVED_FROM and, for the new name, CREATE and MOVED_TO. DELETE and CLOSE_WRITE are\n"
-    "not raised. The daemon must run as root. It may be restarted, without unmounting, to obtain\n"
-    "the necessary capabilities.\n"
+    "raises MOVED_FROM and, for the new name, CREATE and MOVED_TO. DELETE is not raised. From\n"
+    "feature level 15, CLOSE_WRITE follows once a written or renamed file has no writer.\n"
+    "The daemon must run as root. It may be restarted, without unmounting, to obtain the\n"
+    "necessary capabilities.\n"
     "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"
     "Exit code: 0, or 1 if the setting is on but cannot take effect.\n";
 

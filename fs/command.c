@@ -98,6 +98,7 @@ static const struct layout {
     [FS_COPY] = {"copy",
                  HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | MAY_HAVE_GROUPS},
     [FS_READ] = {"read", HAS_INOS},
+    [FS_CLOSE] = {"close", HAS_FLAGS | HAS_NONCE | HAS_INOS, LEVEL_CLOSE_EVENTS},
     [FS_SET_ACL] = {"set-acl", IS_MADE_AHEAD | HAS_INO | HAS_FLAGS | HAS_DATA},
     [FS_FOLLOW_CLOCKS] = {"follow-clocks", HAS_SIZE, LEVEL_SECOND},
     [FS_RAISE_LEVEL] = {"raise-level", HAS_DATA},
@@ -196,6 +197,8 @@ uint32_t fs_command_level(const struct fs_command *c)
 {
     if ((c->op == FS_SNAPSHOT_DELETE || c->op == FS_SNAPSHOT_EXPIRE) && c->slot)
         return LEVEL_CONDITIONS;
+    if (c->set & FS_SET_UNOPENED)
+        return LEVEL_CLOSE_EVENTS;
     if (c->op == FS_LOCK && c->name_size)
         return LEVEL_ELEVENTH;
     if (c->has_service || c->lock.flags >= FS_LOCK_NO_FENCE)

@@ -139,6 +139,9 @@ enum fs_op {
      * quota's scan must finish first, or the node is not a member */
     FS_QUOTA_BAR = 76,
     FS_QUOTA_UNBAR = 77, /* ino. Ends the author's bar. ENOENT; EAGAIN: as for FS_FENCE_END */
+    /* From LEVEL_CLOSE_EVENTS on: inos slot flags(FS_CLOSE_WANTED). The author and the ended
+     * sessions have closed those of these files that have not changed after that slot */
+    FS_CLOSE = 79,
     /* Fences (fs/apply/apply_fence.h). From LEVEL_SEVENTH on. */
     FS_FENCE = 60,   /* node name. ENOENT: no member has both; EALREADY */
     FS_UNFENCE = 61, /* node name. Likewise */
@@ -184,6 +187,8 @@ enum {
     FS_INVITE_FLAGS = FS_INVITE_VOTER | FS_INVITE_ARBITER | FS_INVITE_LIGHT,
 };
 
+enum { FS_CLOSE_WANTED = 1 << 0 }; /* the author wants close events from now on */
+
 enum { FS_QUOTA_BYTES = 1 << 0, FS_QUOTA_INODES = 1 << 1 }; /* the limits that are to change */
 
 enum {
@@ -227,6 +232,8 @@ enum fs_set { /* bits of fs_command.set */
                                  << 8, /* truncate by an unprivileged caller: suid and sgid fall */
               /* EPERM unless the inode belongs to `uid`. From LEVEL_FOURTH on. */
               FS_SET_AS_OWNER = 1 << 9,
+              /* A truncation by path, which no close follows. From LEVEL_CLOSE_EVENTS on. */
+              FS_SET_UNOPENED = 1 << 10,
 };
 
 enum {

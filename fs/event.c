@@ -41,7 +41,7 @@ int fs_event_decode(struct cursor *c, struct fs_event *e)
     *e = (struct fs_event){.position.slot = cursor_u64(c)};
     e->position.index = cursor_u32(c);
     uint8_t kind = cursor_u8(c);
-    if (kind < FS_EVENT_CREATE || kind > FS_EVENT_ATTRIB)
+    if (kind < FS_EVENT_CREATE || kind > FS_EVENT_CLOSE)
         return -EBADMSG;
     e->kind = (enum fs_event_kind)kind;
     e->type = (uint32_t)cursor_u8(c) << TYPE_SHIFT;

@@ -38,6 +38,7 @@ enum fs_event_kind {
     FS_EVENT_EXCHANGE = 5, /* as a rename, but `other_ino` moved to `name` */
     FS_EVENT_MODIFY = 6,   /* the data or size of `ino` changed */
     FS_EVENT_ATTRIB = 7,   /* the mode, owner, times, ACL or an extended attribute changed */
+    FS_EVENT_CLOSE = 8,    /* `author` has closed `ino`, which it had written */
 };
 
 /* A directory entry. */

@@ -10,7 +10,7 @@
 int request_encode(struct request *r, const struct fs_command *command)
 {
     size_t room = COMMAND_FIXED_MAX + command->name_size + command->new_name_size +
-                  command->data_size + 4 * command->group_count;
+                  command->data_size + 4 * command->group_count + 8 * command->ino_count;
     r->bytes = malloc(room);
     if (!r->bytes)
         return -ENOMEM;

@@ -99,6 +99,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_QUOTA_OWNER:
     case FS_QUOTA_BAR:
     case FS_QUOTA_UNBAR:
+    case FS_CLOSE:
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */
     case FS_YIELD:

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "fs/store/read/writers.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
 #include "fs/store/members.h"
@@ -215,12 +216,12 @@ static bool has_all_entries(const struct copy *c, const struct store *to)
             c->to->import.balance == 0);
 }
 
-/* The records of snapshots and quotas follow those of the orphans. */
+/* The records of snapshots and quotas lie between those of the orphans and the writers. */
 static bool may_have_snapshots(const struct copy *c)
 {
     uint64_t first = (uint64_t)HISTORY_TOTALS << 56;
-    return !loader_has_all(c->loader, DB_HISTORY) ||
-           rebuild_seek(c->from, DB_HISTORY, &first) != -ENOENT;
+    int rc = rebuild_seek(c->from, DB_HISTORY, &first);
+    return !loader_has_all(c->loader, DB_HISTORY) || (rc != -ENOENT && first >> 56 != KIND_WRITERS);
 }
 
 int live_files_copy(const struct loader *from, const struct tree_header *header, struct rebuild *b,

@@ -73,6 +73,7 @@ static int (*const operations[])(struct apply *a) = {
     [FS_WRITE] = apply_write,
     [FS_FALLOCATE] = apply_fallocate,
     [FS_READ] = apply_read,
+    [FS_CLOSE] = apply_close,
     [FS_COPY] = apply_copy,
     [FS_SETXATTR] = apply_setxattr,
     [FS_REMOVEXATTR] = apply_removexattr,
@@ -148,6 +149,8 @@ static int apply_command(struct apply *a)
     rc = is_known ? apply_with_reserve(a, operations[a->c->op]) : EINVAL;
     if (rc == 0)
         apply_event(a, next_ino);
+    if (rc == 0 && apply_has_written(a, next_ino))
+        rc = apply_add_writer(a, a->outcome->attr.ino);
     return rc;
 }
 

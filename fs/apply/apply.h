@@ -130,6 +130,16 @@ void apply_event(const struct apply *a, uint64_t next_ino);
 /* @moved and @other: the entries that the two names had before; @other may be NULL. */
 void apply_event_rename(const struct apply *a, const struct dirent *moved,
                         const struct dirent *other);
+void apply_event_close(const struct apply *a, const struct fs_attr *file, uint64_t writer);
+/* The command, which has succeeded, has changed the data of a file or created it for writing. */
+bool apply_has_written(const struct apply *a, uint64_t next_ino);
+
+/* apply_close.c */
+int apply_close(struct apply *a);
+/* Records that the author has written @ino, if any host wants close events. */
+int apply_add_writer(const struct apply *a, uint64_t ino);
+/* A host has rejoined as @node, and its programs keep their files open. */
+int apply_move_writer(const struct apply *a, uint64_t former, uint64_t node);
 
 /* apply_loss.c */
 int apply_record_loss(struct apply *a);

@@ -4,7 +4,7 @@
 #include "fs/apply/apply.h"
 #include "fs/store/space.h"
 
-enum { SETATTR_KNOWN = (FS_SET_AS_OWNER << 1) - 1 };
+enum { SETATTR_KNOWN = (FS_SET_UNOPENED << 1) - 1 };
 
 /* True when the mtime may be one that the file had before, with other data. */
 static bool set_times(const struct apply *a, struct fs_attr *attr)

@@ -29,7 +29,7 @@ static void emit(const struct apply *a, struct fs_event *e)
     struct fs_event_sink *sink = a->s->events;
     e->position = (struct fs_position){a->slot, ++sink->count};
     e->time_ns = a->time_ns;
-    e->author = a->author;
+    e->author = e->author ? e->author : a->author;
     sink->on_event(sink->context, e);
 }
 
@@ -83,6 +83,23 @@ void apply_event_rename(const struct apply *a, const struct dirent *moved,
                                     .name = e.name};
         emit(a, &whiteout);
     }
+}
+
+void apply_event_close(const struct apply *a, const struct fs_attr *file, uint64_t writer)
+{
+    struct fs_event e = {
+        .kind = FS_EVENT_CLOSE, .author = writer, .ino = file->ino, .type = S_IFREG};
+    if (a->s->events)
+        emit(a, &e);
+}
+
+bool apply_has_written(const struct apply *a, uint64_t next_ino)
+{
+    enum fs_event_kind kind = kind_of(a, next_ino);
+    /* In a sticky directory, the mount replaces all flags by O_EXCL. */
+    if (a->c->op == FS_CREATE && kind == FS_EVENT_CREATE)
+        return (a->c->flags & O_ACCMODE) != O_RDONLY || (a->c->flags & O_EXCL);
+    return (kind == FS_EVENT_MODIFY && !(a->c->set & FS_SET_UNOPENED)) || a->c->op == FS_TMPFILE;
 }
 
 void store_set_event_sink(struct store *s, struct fs_event_sink *sink)

@@ -257,6 +257,8 @@ int apply_member_rejoined(struct apply *a, uint64_t former, uint64_t node)
         old->fences = (struct fences){0};
     int rc = force_expiry(a, former) ? orphan_forget_all(a->s, former) : 0;
     if (rc == 0)
+        rc = apply_move_writer(a, former, node);
+    if (rc == 0)
         rc = apply_quota_member_rejoined(a, former, node);
     return rc ? rc : apply_locks_change(a, former, lock_table_move, node);
 }

@@ -126,6 +126,7 @@ struct frontend_config {
     struct pages_truncations *truncations; /* NULL without `kept` */
     struct shrunk_files *shrunk_files;     /* NULL without `kept` */
     struct sqlite_memory *sqlite;          /* NULL without `kept` */
+    struct open_files_memory *open_files;  /* NULL without `kept` */
     struct streams *streams;               /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
     bool is_direct;         /* cache=none: read() bypasses the page cache */

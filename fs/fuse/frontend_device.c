@@ -77,6 +77,7 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     if (needs_reply(in->opcode))
         atomic_fetch_add(&f->open_requests, 1);
     in_flight_begin(&f->in_flight, in);
+    open_files_on_request(f->open_files, in, store_applied(f->config.store));
     return size;
 }
 
@@ -103,6 +104,7 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context
         return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
     if (open_flags && !is_notice)
         complete_open_reply(&iov[count - 1]);
+    open_files_on_reply(f->open_files, iov, count);
     ssize_t size = writev(fd, iov, count);
     if (ends_request(iov[0].iov_base))
         atomic_fetch_sub(&f->open_requests, 1);

@@ -20,6 +20,7 @@
 #include "fs/fuse/linger.h"
 #include "fs/fuse/tables/fence_state.h"
 #include "fs/fuse/tables/locked.h"
+#include "fs/fuse/tables/open_files.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/tables/snapshot_use.h"
 #include "fs/fuse/tables/stream_files.h"
@@ -27,8 +28,6 @@
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/frontend_init.h"
 #include "base/scoped_lock.h"
-
-#define OPEN_TO_EXECUTE 040 /* FMODE_EXEC, in the flags of an OPEN for execve() */
 
 struct call;
 struct fuse_in_header;
@@ -214,6 +213,7 @@ struct frontend {
     _Atomic uint64_t stale_readers_until_ns;
     struct outage_probe outage;
     struct replay_state replay;
+    struct open_files *open_files;
     struct stream_files stream_files;
     struct uring_guard uring_guard;
     struct doubted_sizes doubted_sizes; /* for fs/fuse/ops/append.h */

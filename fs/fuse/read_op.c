@@ -299,12 +299,15 @@ static void reply_attributes(const struct read_op *op, const struct found *found
 
 static void reply_found(const struct read_op *op, const struct found *found)
 {
+    struct frontend *f = fuse_req_userdata(op->fuse);
     if (found->error == -ENOENT && found->life.name_ns > 0)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
     else if (op->has_attributes)
         reply_attributes(op, found);
+    else if (op->accepts_local && replay_state_postpones_open(&f->replay, op->ino))
+        read_op_serve_later(op);
     else
         op->reply(op, found);
 }

@@ -120,8 +120,7 @@ static enum wait wait_of_own(const struct gathering *g, const struct fs_command 
         return may_release_wait(g, c) ? WAIT_LONG : NO_WAIT;
     bool is_write_behind = c->op == FS_AHEAD || (c->op == FS_FORGET && fs_command_asks_sync(c));
     bool may_wait = is_write_behind && !g->host.is_watched(g->host.context) &&
-                    !is_space_due(g, c) &&
-                    g->host.is_answered(g->host.context, g->last, c);
+                    !is_space_due(g, c) && g->host.is_answered(g->host.context, g->last, c);
     return may_wait ? WAIT_LONG : NO_WAIT;
 }
 
@@ -133,7 +132,7 @@ static enum wait wait_of_remote(const struct gathering *g, const struct fs_comma
     bool may_wait = c->op == FS_LOCK || c->op == FS_UNLOCK
                         ? g->lock_ticks == 0
                         : c->op == FS_AHEAD || c->op == FS_READ || fs_command_asks_sync(c) ||
-                              releases_orphans(c) ||
+                              releases_orphans(c) || c->op == FS_CLOSE ||
                               (touched.inos[0] != 0 && !touched.claimed);
     if (!may_wait)
         return NO_WAIT;

@@ -9,6 +9,7 @@
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
+#include "fs/fuse/tables/open_files.h"
 #include "fs/fuse/tables/sqlite_memory.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/writebehind/streams.h"
@@ -87,6 +88,8 @@ struct takeover_state {
     enum uring_probe uring_probe;
     /* In use only with TAKEOVER_HAS_SQLITE. */
     struct sqlite_memory sqlite;
+    /* Versions up to 0.14.2 erase this. */
+    struct open_files_memory open_files;
 };
 static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");

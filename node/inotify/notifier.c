@@ -15,10 +15,10 @@
 
 #define NOTE "notify"
 
-uint64_t notifier_init(struct notifier *n, const struct host *h)
+uint64_t notifier_init(struct notifier *n, struct host *h)
 {
     char text[64];
-    n->thread.host = h;
+    n->thread.host = n->host = h;
     n->is_privileged = n->is_on = note_read(h->state_dir, NOTE, text, sizeof text) == 0;
     return n->is_on ? PRIVILEGE(CAP_DAC_OVERRIDE) | PRIVILEGE(CAP_FOWNER) : 0;
 }
@@ -39,6 +39,12 @@ static const char *obstacle(const struct notifier *n)
     return h->mount.frontend && h->stop_phase == STOP_NOT ? NULL : "unmounted";
 }
 
+static bool has_started(const struct notifier *n)
+{
+    return atomic_load(&n->thread.is_running) &&
+           (n->closes.is_in_audience || n->host->membership.level < LEVEL_CLOSE_EVENTS);
+}
+
 /* Returns one word, or "" if events are being raised. Sets *@error to an errno for "failed". */
 static const char *why_not(const struct notifier *n, int *error)
 {
@@ -49,7 +55,7 @@ static const char *why_not(const struct notifier *n, int *error)
     if (status == -EAGAIN || status == -ECHILD || atomic_load(&n->thread.is_cancelled))
         return "starting";
     if (status > 0)
-        return atomic_load(&n->thread.is_running) ? "" : "starting";
+        return has_started(n) ? "" : "starting";
     if (status == -ENODEV || status == -EXDEV)
         return "unmounted";
     if (status == -EROFS)
@@ -71,6 +77,7 @@ void notifier_tick(void *notifier)
 {
     struct notifier *n = notifier;
     int error;
+    close_reports_tick(&n->closes, n->host, n->is_on);
     if (obstacle(n))
         notify_thread_cancel(&n->thread);
     else if (!atomic_load(&n->thread.is_running))

@@ -10,13 +10,14 @@
 
 /* An existing inode has received the name @name. Even a rename raises IN_CREATE: scripts for
  * earlier versions wait for it, and Python's watchdog adds no watch after an IN_MOVED_TO without a
- * matching cookie. */
+ * matching cookie. Such scripts also wait for IN_MODIFY, after which a file looks finished only
+ * with IN_CLOSE_WRITE. */
 static void add_arrival(struct notify_queue *q, uint64_t ino, uint32_t type,
                         struct fs_event_name name, uint32_t action)
 {
     notify_queue_add(q, ino, type, name, REPLAY_CREATE | action);
     if (S_ISREG(type) && replay_may_be_watched(q->replay, name.parent))
-        notify_queue_add(q, ino, type, name, WRITTEN);
+        notify_queue_add(q, ino, type, name, WRITTEN | REPLAY_CLOSE);
 }
 
 /* The kernel raises IN_DELETE_SELF when it releases a dentry of an inode without links. */
@@ -68,6 +69,9 @@ void notify_events_add(struct notify_queue *q, const struct fs_event *e,
         return;
     case FS_EVENT_MODIFY:
         add_change(q, e, reader, WRITTEN);
+        return;
+    case FS_EVENT_CLOSE:
+        add_change(q, e, reader, REPLAY_CLOSE);
         return;
     case FS_EVENT_ATTRIB:
         add_change(q, e, reader, REPLAY_ATTRIB);

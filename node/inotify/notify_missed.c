@@ -12,6 +12,7 @@
 #include "base/in_place.h"
 #include "base/log.h"
 #include "fs/fuse/tables/inode_refs.h"
+#include "fs/store/read/writers.h"
 #include "node/inotify/notify_events.h"
 #include "node/watch/watch_log.h"
 
@@ -34,6 +35,7 @@ struct comparison {
     struct store_reader *previous, *current;
     uint64_t slot; /* the first one whose events may not have been raised */
     uint64_t dir;
+    struct inode_counts closed; /* the files of the unread close events, which have no names */
 };
 
 static const char *missed_path(const char *state_dir, char path[PATH_MAX])
@@ -78,7 +80,9 @@ static void append(const struct comparison *c, enum fs_event_kind kind, uint64_t
 
 static bool append_history(void *context, const struct fs_event *e)
 {
-    const struct comparison *c = context;
+    struct comparison *c = context;
+    if (e->kind == FS_EVENT_CLOSE)
+        (void)inode_counts_add(&c->closed, e->ino);
     if (e->author == c->host->config.node_id || !fs_event_changes_names(e))
         return true;
     if (!fs_event_has_new_name(e)) {
@@ -105,6 +109,14 @@ static bool has_entry(struct store_reader *reader, uint64_t dir, const struct st
     return store_lookup(reader, dir, d->name, d->name_size, &attr) == 0 && attr.ino == d->ino;
 }
 
+/* The replay omits the close of a file that still has a writer. */
+static bool may_lack_close(const struct comparison *c, const struct fs_attr *attr)
+{
+    struct node_set writers;
+    return attr->slot >= c->slot || inode_counts_find(&c->closed, attr->ino) ||
+           (writers_read(c->previous, attr->ino, &writers) == 0 && writers.count > 0);
+}
+
 static int append_if_changed(void *context, const struct store_dirent *d)
 {
     const struct comparison *c = context;
@@ -112,10 +124,16 @@ static int append_if_changed(void *context, const struct store_dirent *d)
     struct fs_attr attr;
     if (is_dot_entry(d))
         return 0;
-    if (!has_entry(c->previous, c->dir, d))
+    if (!has_entry(c->previous, c->dir, d)) {
         append(c, FS_EVENT_LINK, d->ino, d->mode, name);
-    else if (store_getattr(c->current, d->ino, &attr) == 0 && attr.slot >= c->slot)
+        return 0;
+    }
+    if (store_getattr(c->current, d->ino, &attr) < 0)
+        return 0;
+    if (attr.slot >= c->slot)
         append(c, S_ISREG(d->mode) ? FS_EVENT_MODIFY : FS_EVENT_ATTRIB, d->ino, d->mode, name);
+    if (S_ISREG(d->mode) && may_lack_close(c, &attr))
+        append(c, FS_EVENT_CLOSE, d->ino, d->mode, name);
     return 0;
 }
 
@@ -179,6 +197,7 @@ static int append_all(struct comparison *c, struct store *previous, struct fs_po
         store_look_end(c->current);
     }
     store_look_end(c->previous);
+    inode_counts_deinit(&c->closed);
     return rc;
 }
 

@@ -167,7 +167,8 @@ void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
     }
     struct notify_job *job = find_or_add_job(q, &key);
     add_item(job, &item);
-    job->is_waiting |= changes_name && !fs_position_is_before(q->position, NOTIFY_SAVED);
+    job->is_waiting |= (changes_name || actions & REPLAY_CLOSE) &&
+                       !fs_position_is_before(q->position, NOTIFY_SAVED);
     q->has_unsaved |= job->is_waiting;
     if (fs_position_is_before(q->position, job->position))
         job->position = q->position;

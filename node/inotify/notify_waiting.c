@@ -7,14 +7,18 @@
 #include <string.h>
 #include <unistd.h>
 
+#define CHANGES (REPLAY_MODIFY | REPLAY_ATTRIB | REPLAY_CLOSE)
+
 struct record {
     uint64_t ino, parent;
     uint32_t type;
-    uint32_t actions; /* within REPLAY_NAME_CHANGES */
+    uint32_t actions; /* within REPLAY_NAME_CHANGES or CHANGES */
     char name[FILE_NAME_MAX + 1];
 };
 
 static_assert(REPLAY_MOVE_OUT == 16 && REPLAY_MOVE_IN == 32 && REPLAY_CREATE == 64,
+              "they are stored");
+static_assert(REPLAY_MODIFY == 512 && REPLAY_ATTRIB == 1024 && REPLAY_CLOSE == 2048,
               "they are stored");
 
 static const char *waiting_path(const char *state_dir, const char *suffix, char path[PATH_MAX])
@@ -67,6 +71,8 @@ void notify_waiting_load(struct notify_queue *q, const char *state_dir)
                                            (uint32_t)strnlen(r.name, FILE_NAME_MAX)};
         if (r.actions & REPLAY_NAME_CHANGES)
             notify_queue_add(q, r.ino, r.type, name, r.actions & REPLAY_NAME_CHANGES);
+        else if (r.actions & CHANGES)
+            notify_queue_add(q, r.ino, r.type, name, r.actions & CHANGES);
     }
     (void)fclose(file);
 }

@@ -257,6 +257,8 @@ static bool add_inode(struct watch_records *r, const struct fs_event *e)
 void watch_records_add(struct watch_records *r, const struct fs_event *e)
 {
     bool is_found;
+    if (e->kind == FS_EVENT_CLOSE) /* it is no change, and depends on `paxfs notify` */
+        return;
     if (fs_event_has_new_name(e))
         is_found = add_rename(r, e);
     else if (fs_event_changes_names(e) || e->ino == FS_ROOT_INO)

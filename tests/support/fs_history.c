@@ -286,6 +286,7 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_QUOTA_OWNER:
     case FS_QUOTA_BAR:
     case FS_QUOTA_UNBAR:
+    case FS_CLOSE:
     case FS_FENCE: /* tests/unit/apply/apply_fence.c */
     case FS_UNFENCE:
     case FS_FENCE_END:

@@ -8,14 +8,19 @@
 
 #include "base/log.h"
 #include "fs/fuse/inotify/eviction.h"
+#include "fs/fuse/inotify/file_use.h"
 #include "fs/fuse/inotify/replay_requests.h"
 #include "fs/fuse/inotify/replayer.h"
+#include "fs/store/read/writers.h"
 
 /* The limits of REPLAY_EVICT_ALL, which also drops the cached pages of all closed files. */
 #define EVICTION_DELAY_NS        (200 * NS_PER_MS)
 #define EVICTION_DELAY_PRUNED_NS (10 * NS_PER_S) /* if evict_tree() has not helped */
 #define EVICTION_PAUSE_NS_MIN    NS_PER_S
 #define EVICTION_PAUSE_NS_MAX    (300 * NS_PER_S)
+
+/* Other opens are postponed for at most this long, even if the replayer is stopped. */
+#define CLOSING_NS_MAX NS_PER_S
 
 enum { EVICTION_PAUSE_PER_COST = 20 };
 
@@ -265,7 +270,8 @@ int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *s
 /* A directory has one dentry, which its file handle finds. A lookup could move that dentry. */
 static int raise_change(struct replay *r, const struct replay_item *item)
 {
-    uint32_t actions = item->actions | (item->actions & REPLAY_MODIFY ? REPLAY_REFRESH : 0);
+    uint32_t actions = item->actions & ~(uint32_t)REPLAY_CLOSE;
+    actions |= actions & REPLAY_MODIFY ? REPLAY_REFRESH : 0;
     bool has_name = item->parent && !S_ISDIR(item->type);
     int rc = has_name ? perform(r, item, actions | REPLAY_REFRESH) : -ENOENT;
     if (rc == 0 || is_transient(rc))
@@ -275,7 +281,56 @@ static int raise_change(struct replay *r, const struct replay_item *item)
     return perform_on_inode(r, item->ino, actions);
 }
 
-int replay_change(struct replay *r, const struct replay_item *item)
+/* ---- closes ---- */
+
+/* -ENOENT: a later close will follow, or the store does not record the writers for this host. */
+static int check_finished(struct replay *r, uint64_t ino)
 {
-    return is_transient(raise_change(r, item)) ? -EAGAIN : 0;
+    uint64_t self = r->frontend->config.node_id;
+    struct node_set audience, writers;
+    if (look_begin(&r->look) < 0)
+        return -EAGAIN;
+    bool is_known = writers_read(r->look.store, WRITERS_AUDIENCE, &audience) == 0 &&
+                    writers_read(r->look.store, ino, &writers) == 0;
+    look_end(&r->look);
+    if (!is_known)
+        return -EAGAIN;
+    if (!open_files_have(r->frontend->open_files, ino, USE_WRITE))
+        (void)node_set_remove(&writers, self); /* its own close is not replayed */
+    return node_set_has(&audience, self) && writers.count == 0 ? 0 : -ENOENT;
+}
+
+/* A file that has lost the name can still have a watch of its own. */
+static int open_and_close(struct replay *r, const struct replay_item *item)
+{
+    struct fs_attr attr;
+    int rc = read_name(r, item, &attr);
+    if (rc == 0)
+        rc = attr.ino == item->ino ? perform(r, item, REPLAY_CLOSE) : -ENOENT;
+    return rc == -ENOENT || rc == -ESTALE ? perform_on_inode(r, item->ino, REPLAY_CLOSE) : rc;
+}
+
+/* An OPEN is counted before it checks `closing`, so either it waits or the replayer does. */
+static int raise_close(struct replay *r, const struct replay_item *item)
+{
+    struct replay_state *s = &r->frontend->replay;
+    int rc = check_finished(r, item->ino);
+    if (rc < 0)
+        return rc;
+    atomic_store(&s->closing.until_ns, clock_now_ns() + CLOSING_NS_MAX);
+    atomic_store(&s->closing.ino, item->ino);
+    rc = file_use_forbids_writers(r->frontend, item->ino) ? -ETXTBSY : open_and_close(r, item);
+    atomic_store(&s->closing.ino, 0);
+    return rc;
+}
+
+int replay_change(struct replay *r, struct replay_item *item)
+{
+    if (item->actions != REPLAY_CLOSE && is_transient(raise_change(r, item)))
+        return -EAGAIN;
+    item->actions &= REPLAY_CLOSE;
+    int rc = item->actions ? raise_close(r, item) : 0;
+    if (rc == -ETXTBSY)
+        return -EEXIST;
+    return is_transient(rc) ? -EAGAIN : 0;
 }

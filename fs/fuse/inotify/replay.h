@@ -81,7 +81,8 @@ int replay_prepare_arrival(struct replay *r, struct replay_item *item);
  * inodes is a directory. After a success, the caller must raise the arrival of @successor, unless
  * its `ino` is 0. */
 int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor);
-/* Raises any of REPLAY_REFRESH, REPLAY_MODIFY and REPLAY_ATTRIB. */
-int replay_change(struct replay *r, const struct replay_item *item);
+/* Raises any of REPLAY_REFRESH, REPLAY_MODIFY and REPLAY_ATTRIB, and removes them from @item. Then
+ * raises REPLAY_CLOSE, unless the file is still being written. */
+int replay_change(struct replay *r, struct replay_item *item);
 
 #endif

@@ -42,6 +42,7 @@ static bool has_reserved_argument(const struct fuse_in_header *in)
     const struct fuse_mknod_in *mknod = (const void *)(in + 1);
     const struct fuse_mkdir_in *mkdir = (const void *)(in + 1);
     const struct fuse_rename_in *move = (const void *)(in + 1);
+    const struct fuse_release_in *release = (const void *)(in + 1);
     if (in->nodeid == REPLAY_SINK_INO)
         return in->opcode != FUSE_FORGET;
     switch (in->opcode) {
@@ -54,6 +55,9 @@ static bool has_reserved_argument(const struct fuse_in_header *in)
         return is_reserved_mode(mknod->mode, mknod->umask);
     case FUSE_MKDIR:
         return is_reserved_mode(mkdir->mode, mkdir->umask);
+    case FUSE_FLUSH: /* its arguments also begin with the handle */
+    case FUSE_RELEASE:
+        return release->fh == REPLAY_HANDLE;
     default:
         return false;
     }
@@ -80,7 +84,7 @@ static bool is_part_of_step(struct frontend *f, const struct fuse_in_header *in)
     if (f->replay.step.node == 0 && f->replay.step.parent == 0)
         return false;
     return in->opcode == FUSE_LOOKUP || in->opcode == FUSE_GETATTR ||
-           in->opcode == FUSE_REMOVEXATTR ||
+           in->opcode == FUSE_REMOVEXATTR || in->opcode == FUSE_OPEN ||
            (in->opcode == FUSE_GETXATTR && strncmp(xattr_name(in + 1), "system.", 7) == 0);
 }
 
@@ -282,6 +286,17 @@ static int serve_getattr(const struct diverted *d)
     return frontend_cache_is_blocked(d->f, d->ino, 0) ? -EAGAIN : report(d, NULL);
 }
 
+/* The flags keep the kernel from dropping the file's pages, and from writing them back. */
+static int serve_open(const struct diverted *d)
+{
+    const struct fuse_file_info file = {
+        .fh = REPLAY_HANDLE, .direct_io = true, .keep_cache = true, .noflush = true};
+    if (stopped_is(d->f))
+        return -EAGAIN;
+    fuse_reply_open(d->fuse, &file);
+    return 0;
+}
+
 static int serve(const struct diverted *d, uint32_t opcode)
 {
     switch (opcode) {
@@ -298,6 +313,8 @@ static int serve(const struct diverted *d, uint32_t opcode)
         return reply_invented(d, atomic_load(&d->f->replay.placeholder));
     case FUSE_RENAME:
         return serve_rename(d);
+    case FUSE_OPEN:
+        return serve_open(d);
     case FUSE_REMOVEXATTR:
         if (d->ino != NODE_INO(d->step.node))
             return -EAGAIN;
@@ -319,6 +336,10 @@ void replay_serve(fuse_req_t fuse, const struct fuse_in_header *in)
         .f = fuse_req_userdata(fuse), .fuse = fuse, .ino = in->nodeid, .body = in + 1};
     struct replay_state *s = &d.f->replay;
     int rc = -EINVAL;
+    if (in->opcode == FUSE_FLUSH || in->opcode == FUSE_RELEASE) {
+        fuse_reply_err(fuse, 0);
+        return;
+    }
     if (is_from_replayer(d.f, (pid_t)in->pid)) {
         pthread_mutex_lock(&s->lock);
         d.step = s->step;

@@ -82,17 +82,22 @@ static int enter(int root)
     return checked(close(root));
 }
 
+static bool has_ino(int fd, uint64_t ino)
+{
+    struct statx st;
+    return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+           st.stx_ino == ino;
+}
+
 /* The sink's name in the root is too long for a real entry. Returns a descriptor or -errno. */
 static int open_sink(void)
 {
     char name[FILE_NAME_MAX + 2] = "";
-    struct statx st;
     memset(name, '-', FILE_NAME_MAX + 1);
     int fd = open(name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
     if (fd < 0)
         return -errno;
-    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
-        st.stx_ino == REPLAY_SINK_INO)
+    if (has_ino(fd, REPLAY_SINK_INO))
         return fd;
     close(fd);
     return -EXDEV;
@@ -147,6 +152,16 @@ static int probe(int dir, const struct replay_step *step)
     return rc;
 }
 
+/* With O_NONBLOCK, the call does not wait for the holder of a lease. */
+static int open_and_close(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_NONBLOCK);
+    if (fd < 0)
+        return -errno;
+    close(fd);
+    return 0;
+}
+
 static int touch(int fd, uint32_t actions)
 {
     /* The kernel reports a change of the mtime alone as IN_MODIFY. */
@@ -154,6 +169,8 @@ static int touch(int fd, uint32_t actions)
     const struct fd_path path = path_of(fd);
     struct statx st;
     int rc = 0;
+    if (actions == REPLAY_CLOSE)
+        return open_and_close(path.text);
     if (actions & REPLAY_REFRESH)
         rc = statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
     if (rc == 0 && actions & REPLAY_MODIFY)
@@ -168,7 +185,9 @@ static int touch_name(int dir, const struct replay_step *step)
     int fd = openat(dir, step->name, O_PATH | O_NOFOLLOW);
     if (fd < 0)
         return -errno;
-    int rc = touch(fd, step->actions);
+    /* A stale dentry can lead to another inode, such as a device, whose open the daemon misses. */
+    bool is_wrong = step->actions == REPLAY_CLOSE && !has_ino(fd, NODE_INO(step->node));
+    int rc = is_wrong ? -EAGAIN : touch(fd, step->actions);
     close(fd);
     return rc;
 }
@@ -188,6 +207,8 @@ static int perform(const struct replay_step *step, int sink)
         rc = create(fd, step);
     else if (step->parent)
         rc = touch_name(fd, step);
+    else if (step->actions == REPLAY_CLOSE && classify_dentry(fd, "/") != REPLAY_DENTRY_NONE)
+        rc = -ENOENT; /* the event would have an old name, perhaps that of an unfinished file */
     else
         rc = touch(fd, step->actions);
     close(fd);

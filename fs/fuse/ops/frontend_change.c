@@ -457,6 +457,10 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
     }
     if ((command.set & FS_SET_SIZE) && rights_clear_suid(fuse, ino))
         command.set |= FS_SET_KILL_PRIV;
+    const struct frontend *f = fuse_req_userdata(fuse);
+    if ((command.set & FS_SET_SIZE) && store_level(f->config.store) >= LEVEL_CLOSE_EVENTS &&
+        !open_files_have(f->open_files, ino, USE_WRITE))
+        command.set |= FS_SET_UNOPENED;
     submit(fuse, &command, answer_setattr);
 }
 

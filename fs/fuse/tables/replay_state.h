@@ -13,7 +13,10 @@
 #include "base/limits.h"
 #include "fs/attr.h"
 
-/* A step has one action, or any of the last three, which are performed in this order. */
+/* The file handle of the replayer's descriptors. Their RELEASE names no process. */
+#define REPLAY_HANDLE UINT64_MAX
+
+/* A step has one action, or any of REFRESH, MODIFY and ATTRIB, which are performed in order. */
 enum replay_action {
     REPLAY_HELLO = 1 << 0,     /* verify that the daemon recognizes the replayer */
     REPLAY_ENTER = 1 << 1,     /* make the mount the working directory */
@@ -26,6 +29,7 @@ enum replay_action {
     REPLAY_REFRESH = 1 << 8,   /* update the kernel's attributes and pages */
     REPLAY_MODIFY = 1 << 9,    /* raise IN_MODIFY */
     REPLAY_ATTRIB = 1 << 10,   /* raise IN_ATTRIB */
+    REPLAY_CLOSE = 1 << 11,    /* raise IN_CLOSE_WRITE */
 };
 
 #define REPLAY_RENAMES      (REPLAY_MOVE_OUT | REPLAY_MOVE_IN)
@@ -64,6 +68,10 @@ struct replay_state {
     struct {
         _Atomic uint64_t ino, slot, until_ns;
     } setting;
+    /* The file that the replayer may have open for writing; `ino` 0: none. */
+    struct {
+        _Atomic uint64_t ino, until_ns;
+    } closing;
 };
 
 /* Ends the current or the next replay_sleep(). */
@@ -82,6 +90,14 @@ static inline bool replay_state_postpones(struct replay_state *s, const struct f
     return atomic_load(&s->setting.ino) == attr->ino &&
            atomic_load(&s->setting.slot) != attr->slot &&
            clock_now_ns() < atomic_load(&s->setting.until_ns);
+}
+
+/* execve() and F_SETLEASE fail while the replayer has their file open. Returns true if the reply to
+ * an OPEN of @ino must therefore be postponed. */
+static inline bool replay_state_postpones_open(struct replay_state *s, uint64_t ino)
+{
+    return atomic_load(&s->closing.ino) == ino &&
+           clock_now_ns() < atomic_load(&s->closing.until_ns);
 }
 
 #endif

@@ -1,11 +1,11 @@
 """Watches directories with inotify, and controls `paxfs notify`."""
 import contextlib, itertools, json, os, random, signal, struct, threading
 
-from files import fresh, libc
+from files import fresh, libc, write
 from harness import PAXFS, Failed, check, run, wait_until
 
 MODIFY, ATTRIB, CREATE, DELETE_SELF, ISDIR = 0x2, 0x4, 0x100, 0x400, 0x40000000
-MOVED_FROM, MOVED_TO, DELETE = 0x40, 0x80, 0x200
+MOVED_FROM, MOVED_TO, DELETE, CLOSE_WRITE = 0x40, 0x80, 0x200, 0x8
 CHANGES = 0xfce # all events except IN_ACCESS, IN_CLOSE_NOWRITE and IN_OPEN
 
 
@@ -60,6 +60,9 @@ def drain(c, *watches):
     with Watch(c.mnt(1)) as root:
         os.mkfifo(c.mnt(2, name))
         root.expect((CREATE, name))
+        if c.status(1)["membership"]["level"] >= 15: # closes are logged after later changes
+            write(c.mnt(2, name + ".file"), b"")
+            root.expect((CLOSE_WRITE, name + ".file"))
     wait_until(lambda: notify(c)["queued"] == 0, 30, "the queue is empty")
     return [watch.expect() for watch in watches][0]
 

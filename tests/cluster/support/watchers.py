@@ -1,5 +1,5 @@
 """Real programs that watch a directory tree with inotify. None of them polls or rescans periodically."""
-import contextlib, glob, json, os, re, shutil, socket, subprocess, tempfile
+import contextlib, glob, json, os, re, shutil, socket, sqlite3, subprocess, tempfile
 
 from harness import PATIENCE, check, run, wait_until
 from trees import read, write
@@ -48,6 +48,17 @@ class Inotifywait(Watcher):
 
     def command(self):
         return ["inotifywait", "-mr", "-e", "create,modify,delete,move", "--format", "%e %w%f", self.top]
+
+
+class ClosedFiles(Watcher):
+    patterns = {CHANGED: "%s"}
+
+    def command(self):
+        return ["inotifywait", "-m", "-e", "close_write", "--format", "%w%f", self.top]
+
+    def __enter__(self):
+        wait_until(lambda: "established" in self.output(), 20, "inotifywait has its watch")
+        return self
 
 
 class Fswatch(Watcher):
@@ -134,6 +145,29 @@ sync {default.rsync, source = "%s", target = "%s", delay = 0.2, rsync = {archive
     def size(self, name):
         with contextlib.suppress(FileNotFoundError):
             return os.path.getsize(os.path.join(self.copy, name))
+
+
+class Minidlna(Indexer):
+    def command(self):
+        return ["minidlnad", "-S", "-P", self.file("pid"), "-f", self.file("config", """
+media_dir=%s
+db_dir=%s
+log_dir=%s
+inotify=yes
+""" % (self.top, self.home, self.home))]
+
+    def __enter__(self):
+        def has_watch():
+            self.output()
+            with contextlib.suppress(FileNotFoundError):
+                return any(b"inotify wd:" in read(path) for path in glob.glob("/proc/%d/fdinfo/*" % self.process.pid))
+        wait_until(has_watch, 30, "MiniDLNA has its watch")
+        return self
+
+    def size(self, name):
+        with contextlib.closing(sqlite3.connect(self.file("files.db"), timeout=20 * PATIENCE)) as index:
+            row = index.execute("SELECT size FROM details WHERE path = ?", [os.path.join(self.top, name)]).fetchone()
+        return row and row[0]
 
 
 def exchange(path, request):

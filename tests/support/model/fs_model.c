@@ -896,6 +896,7 @@ static int dispatch(struct model *m)
     case FS_QUOTA_OWNER:
     case FS_QUOTA_BAR:
     case FS_QUOTA_UNBAR:
+    case FS_CLOSE:
     case FS_FENCE: /* tests/unit/apply/apply_fence.c */
     case FS_UNFENCE:
     case FS_FENCE_END:

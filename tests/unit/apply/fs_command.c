@@ -132,6 +132,7 @@ static const struct fs_command samples[] = {
     {.op = FS_UNINVITE, .data = "0123456789abcdef", .data_size = 16},
     {.op = FS_QUOTA_BAR, .ino = 9, .node = 4},
     {.op = FS_QUOTA_UNBAR, .ino = 9},
+    {.op = FS_CLOSE, .flags = 1, .slot = 9, .inos = (const uint8_t *)"12345678", .ino_count = 1},
     {.op = FS_RMDIR,
      .parent = 7,
      .name = "r",
@@ -226,6 +227,7 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "0151e8030000640000001000000030313233343536373839616263646566",
     "014ce80300006400000009000000000000000400000000000000",
     "014de8030000640000000900000000000000",
+    "014fe803000064000000010000000900000000000000010000003132333435363738",
     "02073412e8030000640000000700000000000000010072",
 };
 

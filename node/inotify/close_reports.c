@@ -1,0 +1,153 @@
+#include "node/inotify/close_reports.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/level.h"
+#include "fs/fuse/inotify/file_use.h"
+#include "fs/store/read/writers.h"
+
+#define PAUSE_NS (100 * NS_PER_MS) /* between two commands, so that many closes share a slot */
+
+enum { RECORDS_MAX = 512 }; /* that one tick examines */
+
+struct report {
+    const struct host *host;
+    struct store_reader *reader;
+    uint64_t slot;
+    struct writer inos;
+};
+
+static bool has_removed_member(const struct host *h, const struct node_set *audience)
+{
+    for (uint32_t i = 0; i < audience->count; i++)
+        if (membership_seat(&h->membership, audience->nodes[i]) == MEMBERS_MAX)
+            return true;
+    return false;
+}
+
+static bool has_ended(const struct report *p, uint64_t node)
+{
+    uint64_t epoch, life;
+    return membership_seat(&p->host->membership, node) == MEMBERS_MAX ||
+           (store_session_epoch(p->reader, node, &epoch) == 0 && epoch == 0 &&
+            store_session_life(p->reader, node, &life) == 0 && life != 0);
+}
+
+/* Every host reports for the sessions that have ended. Only the first report has an effect. */
+static bool is_responsible(const struct report *p, const struct node_set *writers)
+{
+    for (const uint64_t *node = writers->nodes; node < writers->nodes + writers->count; node++)
+        if (*node == p->host->config.node_id || has_ended(p, *node))
+            return true;
+    return false;
+}
+
+static bool is_closed(const struct report *p, uint64_t ino)
+{
+    struct frontend *f = p->host->mount.frontend;
+    struct fs_attr attr;
+    if (f && file_use_is_writing(f, ino))
+        return false;
+    return store_getattr(p->reader, ino, &attr) < 0 || attr.slot <= p->slot;
+}
+
+/* Examines the records after @ino. Returns the last one, or 0 at the end of the pass. */
+static uint64_t collect(struct report *p, uint64_t ino)
+{
+    struct frontend *f = p->host->mount.frontend;
+    struct node_set writers;
+    uint64_t known = f ? file_use_known_slot(f) : UINT64_MAX;
+    p->slot = MIN(store_read_slot(p->reader), known);
+    for (int i = 0; i < RECORDS_MAX; i++) {
+        ino++;
+        if (writers_seek(p->reader->s, p->reader->txn, &ino, &writers) < 0)
+            return 0;
+        if (is_responsible(p, &writers) && is_closed(p, ino))
+            write_u64(&p->inos, ino);
+    }
+    return ino;
+}
+
+static uint64_t version_of(const struct host *h)
+{
+    return h->mount.frontend ? file_use_version(h->mount.frontend) : 0;
+}
+
+/* After a release, every tick checks whether the file's writes have reached the store. */
+static bool is_due(const struct close_reports *r, const struct host *h, uint64_t now_ns)
+{
+    bool is_eager =
+        r->has_audience && (version_of(h) != r->version || now_ns < r->released_ns + PAUSE_NS);
+    return now_ns >= r->due_ns || (is_eager && now_ns >= r->submitted_ns + PAUSE_NS);
+}
+
+/* Returns false if nothing has changed since the last pass began. */
+static bool begin_pass(struct close_reports *r, const struct report *p)
+{
+    uint64_t applied = store_read_slot(p->reader), version = version_of(p->host);
+    bool has_news = applied != r->applied || version != r->version;
+    r->applied = applied;
+    r->version = version;
+    return has_news;
+}
+
+static void on_complete(struct request *request, int error, const struct fs_outcome *outcome)
+{
+    (void)error, (void)outcome;
+    free(request_bytes_take(request));
+    atomic_store(&container_of(request, struct close_reports, request)->is_in_flight, false);
+}
+
+static void submit(struct close_reports *r, struct host *h, const struct fs_command *command)
+{
+    r->submitted_ns = clock_now_ns();
+    r->applied = 0; /* the next pass finds whatever remains */
+    r->request = (struct request){.complete = on_complete};
+    if (request_encode(&r->request, command) < 0)
+        return;
+    atomic_store(&r->is_in_flight, true);
+    clients_submit(&h->clients, &r->request);
+}
+
+/* A stopping daemon releases its mount, whose files can stay open for the next daemon. */
+static bool may_report(const struct host *h)
+{
+    return h->driver && h->stop_phase == STOP_NOT && !h->has_left && !h->is_quarantined &&
+           h->membership.level >= LEVEL_CLOSE_EVENTS &&
+           membership_seat(&h->membership, h->config.node_id) < MEMBERS_MAX;
+}
+
+void close_reports_tick(struct close_reports *r, struct host *h, bool wants_events)
+{
+    uint8_t inos[RECORDS_MAX * sizeof(uint64_t)];
+    struct report p = {.host = h, .inos = writer_of(inos, sizeof inos)};
+    struct node_set audience;
+    if (!may_report(h) || atomic_load(&r->is_in_flight) || !is_due(r, h, clock_now_ns()) ||
+        store_look(h->store, &p.reader) < 0)
+        return;
+    uint64_t version = r->version;
+    int rc = writers_read(p.reader, WRITERS_AUDIENCE, &audience);
+    if (rc == 0 && (r->last_ino || begin_pass(r, &p)))
+        r->last_ino = collect(&p, r->last_ino);
+    store_look_end(p.reader);
+    r->due_ns = r->last_ino ? 0 : clock_now_ns() + PAUSE_NS;
+    if (rc < 0)
+        return;
+    r->has_audience = audience.count > 0;
+    if (r->version != version)
+        r->released_ns = clock_now_ns();
+    if (r->has_audience && clock_now_ns() < r->released_ns + PAUSE_NS)
+        driver_end_batch(h->driver);
+    bool is_listed = node_set_has(&audience, h->config.node_id);
+    r->is_in_audience = is_listed && wants_events;
+    if (p.inos.size > 0 || is_listed != wants_events || has_removed_member(h, &audience))
+        submit(r, h,
+               &(struct fs_command){.op = FS_CLOSE,
+                                    .flags = wants_events ? FS_CLOSE_WANTED : 0,
+                                    .slot = p.slot,
+                                    .inos = inos,
+                                    .ino_count = (uint32_t)(p.inos.size / sizeof(uint64_t))});
+}

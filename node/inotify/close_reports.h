@@ -1,0 +1,25 @@
+/* node/inotify/close_reports.h: submits FS_CLOSE for the written files that are no longer open, and
+ * when this host begins or ceases to want close events (docs/internals/inotify.md).
+ *
+ * It compares the store's records with the mount's open files, so a command that is lost or has no
+ * effect is simply made again. Loop thread. */
+#ifndef NODE_INOTIFY_CLOSE_REPORTS_H
+#define NODE_INOTIFY_CLOSE_REPORTS_H
+
+#include "node/host/host.h"
+
+/* All zeros is the initial state. */
+struct close_reports {
+    bool is_in_audience; /* the store has recorded that this host wants close events */
+    bool has_audience;
+    uint64_t due_ns;
+    uint64_t submitted_ns, released_ns; /* of the last command, and the last change of `version` */
+    uint64_t last_ino;         /* where the current pass over the records continues; 0: none */
+    uint64_t applied, version; /* of the store and the mount, when the last pass began */
+    atomic_bool is_in_flight;
+    struct request request;
+};
+
+void close_reports_tick(struct close_reports *r, struct host *h, bool wants_events);
+
+#endif
