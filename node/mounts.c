@@ -114,6 +114,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .truncations = h->takeover ? &h->takeover->truncations : NULL,
         .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
         .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
+        .open_files = h->takeover ? &h->takeover->open_files : NULL,
         .is_direct = m->is_direct,
         .is_buffered = m->is_buffered,
         .is_parallel = m->is_parallel,
