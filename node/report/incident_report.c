@@ -23,9 +23,9 @@ static const char *describe(const char *name, const struct incident_record *r,
         [INCIDENT_REPAIR] = {"repair", " of corrupt data"},
         [INCIDENT_QUARANTINE] = {"quarantine", " of its store"},
         [INCIDENT_LOST_LOG] = {"lost log", ""},
-        [INCIDENT_EXIT] = {"unplanned exit", " (crash, kill or power cut)"},
+        [INCIDENT_EXIT] = {"unplanned exit", " (crash, kill, hang, disk error or power cut)"},
     };
-    char list[INCIDENT_KINDS * 80] = "", when[32] = "an unknown time";
+    char list[INCIDENT_KINDS * 96] = "", when[32] = "an unknown time";
     size_t size = 0;
     for (size_t kind = 0; kind < INCIDENT_KINDS; kind++)
         if (r->counts[kind] > 0)
