@@ -1,4 +1,3 @@
-#include "cli/common/alerts.h"
 #include "cli/common/commands.h"
 
 #include <errno.h>
@@ -11,6 +10,7 @@
 
 #include "base/text/arguments.h"
 #include "base/escape.h"
+#include "cli/common/alerts.h"
 #include "cli/common/asking.h"
 #include "base/text/complain.h"
 #include "cli/common/endpoint.h"
@@ -446,7 +446,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (!is_begun) /* an existing store and log would count as free space */
         warn_of_no_capacity(a->state);
     print_durable(a, c, is_begun);
-    puts(alerts_describe());
+    puts(alerts_describe(state).text);
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);
     if (a->starts)

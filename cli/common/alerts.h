@@ -2,8 +2,13 @@
 #ifndef CLI_COMMON_ALERTS_H
 #define CLI_COMMON_ALERTS_H
 
-/* Returns one line that says where the reports go, and how to correct or test that. It is a remark
- * and not a warning, because Prometheus or another host may raise the alerts. */
-const char *alerts_describe(void);
+#include <stdbool.h>
+
+struct alerts {
+    const char *text; /* one line: where the reports go, and how to correct or test that */
+    bool are_sent;    /* false is no warning, because Prometheus or another host may raise them */
+};
+
+struct alerts alerts_describe(const char *state_dir);
 
 #endif

@@ -65,7 +65,11 @@ static void look_at_paxfs(struct doctor *d)
     if (!d->config.is_arbiter)
         doctor_look_at_mount(d);
     doctor_look_at_members(d);
-    findings_add(&d->findings, FINDING_OK, "alerts", NULL, "%s", alerts_describe());
+    struct alerts alerts = alerts_describe(d->state_dir);
+    if (alerts.are_sent)
+        findings_add(&d->findings, FINDING_OK, "alerts", NULL, "%s", alerts.text);
+    else
+        findings_note(&d->findings, "alerts", alerts.text);
     if (d->daemon &&
         render_lacks_undo(&d->status.result)) /* a warning would change the exit code */
         findings_add(&d->findings, FINDING_OK, "undo", NULL, ADVICE_NO_UNDO "; run %s",

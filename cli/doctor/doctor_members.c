@@ -41,10 +41,10 @@ static void look_at_health(struct findings *f, const msgpack_object *status)
                      "%s%s", label, admin_get_text(reason, "text", text, sizeof text, "?"));
     }
     const msgpack_object_array *hosts = admin_get_array(admin_get(status, "incidents"), "hosts");
-    for (uint32_t i = 0; i < hosts->size; i++) /* a warning would change the exit code */
-        findings_add(f, FINDING_OK, "incidents", NULL, "%s; see %s",
-                     admin_get_text(&hosts->ptr[i], "text", text, sizeof text, "?"),
-                     COMMAND("status"));
+    for (uint32_t i = 0; i < hosts->size; i++) {
+        admin_get_text(&hosts->ptr[i], "text", text, sizeof text, "?");
+        findings_note(f, "incidents", FORMATTED("%s; see %s", text, COMMAND("status")));
+    }
 }
 
 static void look_at_capacity(struct findings *f, const msgpack_object *status)

@@ -35,14 +35,17 @@ void findings_note(struct findings *f, const char *about, const char *text)
 
 void findings_print(FILE *out, const struct findings *f)
 {
-    uint32_t counts[3] = {0};
+    uint32_t counts[3] = {0}, notes = 0;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct finding *at = &f->list[i];
         fprintf(out, "%-4s  %-10s  %s%s%s\n", at->is_note ? "note" : levels[at->level], at->about,
                 ESCAPED(at->text), at->what_to_do[0] ? "; " : "", ESCAPED(at->what_to_do));
         counts[at->level]++;
+        notes += at->is_note;
     }
-    if (f->worst == FINDING_OK)
+    if (f->worst == FINDING_OK && notes > 0)
+        fprintf(out, "all checks passed, but see the note%s above\n", notes == 1 ? "" : "s");
+    else if (f->worst == FINDING_OK)
         fputs("all checks passed\n", out);
     else
         fprintf(out, "warnings: %u, failures: %u\n", counts[FINDING_WARN], counts[FINDING_FAIL]);

@@ -43,18 +43,20 @@ def check_alerts(machine):
     def run_service():
         machine.run("systemctl start paxfs-check", expect=None)
 
-    doctor, drop_in = "paxfs doctor | grep '^ok  *alerts'", "/etc/systemd/system/paxfs-check.service.d/override.conf"
+    doctor, drop_in = "paxfs doctor | grep ' alerts  '", "/etc/systemd/system/paxfs-check.service.d/override.conf"
     machine.run("rm -f /usr/sbin/sendmail")
     expect("paxfs init 2>errors && [ ! -s errors ]", "no alert leaves this host, because sendmail")
-    expect(doctor, "no alert leaves this host, because sendmail")
+    expect(doctor, "note  alerts      no alert leaves this host, because sendmail")
     expect("paxfs-check --test", "sendmail is not installed", 1)
-    expect("ln -s /bin/true /usr/sbin/sendmail && %s && rm /usr/sbin/sendmail" % doctor, "mailed to root")
+    expect("ln -s /bin/true /usr/sbin/sendmail && %s && rm /usr/sbin/sendmail" % doctor,
+           "ok    alerts      alerts are mailed to root")
 
     webhook = Webhook(machine)
     man_page = Path(REPOSITORY, "packaging/man/paxfs-check.8").read_text()
     install(drop_in, re.search(r"^\[Service\]\n.*\n.*\n", man_page, re.M)[0])
-    expect(doctor, "go to the command")
-    expect("systemctl stop paxfs-check.timer && " + doctor, "periodic check is off")
+    expect(doctor, "ok    alerts      alerts go to the command")
+    expect("systemctl stop paxfs-check.timer && " + doctor,
+           "note  alerts      no alert leaves this host, because its periodic check is off")
     expect("paxfs-check --test", "curl has accepted")
     check("test message\n" in webhook.bodies.pop(), "the test message has not arrived")
 

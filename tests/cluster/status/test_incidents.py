@@ -1,10 +1,11 @@
 """A failure that a host has survived stays visible until it is acknowledged."""
-import os, shutil, signal
+import json, os, re, shutil, signal, subprocess
 from pathlib import Path
 
 import corruption, light_member, outages, rejoining
 from browser import Browser
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from hosts import Network
 from json_outputs import Outputs
 from outages import paxfs
 from reports import await_fine, await_metrics, doctor, metrics, text_of
@@ -54,6 +55,7 @@ def repairs_are_shown_on_every_host_until_they_are_acknowledged(c):
     check(metrics(c, 2)["paxfs_damaged_records_total"] >= 5, "the repairs have reset the counter")
     check("n2 has had 5 repairs" in run_check(c, 1), "the check does not report the repairs")
     check(doctor(c, 1)["incidents"][0][0] == "ok", "an incident changes the exit code of doctor")
+    check("note  incidents" in paxfs(c, 1, "doctor", expect=None).output, "doctor does not mark the incident")
     outputs = Outputs(c)
     outputs.run("status")
     check(all(row in outputs.seen for row in outputs.types if "incidents" in row), "a described key is missing")
@@ -86,6 +88,20 @@ def each_crash_is_reported_once_and_a_planned_exit_never(c):
         check(not run_check(c, 1), "the check repeats its report")
         wait_until(lambda: "total=%d" % count in Path(c.state(1, "incidents")).read_text(), 10, "the record is saved")
     await_metrics(c, 1, unacknowledged_exits=2)
+
+
+@test()
+def a_restart_or_a_stop_without_a_quorum_is_no_incident(c):
+    outages.need_takeover()
+    directory = c.claim(1, "claimed")
+    with outages.cut(c, 1):
+        with subprocess.Popen(["sh", "-c", 'echo x >"$0/file" && sync "$0/file"', directory]):
+            wait_until(lambda: c.status(1)["health"] == "not working", 30, "n1 has lost its quorum")
+            os.kill(c.pid(1), signal.SIGUSR2) # a restart
+            wait_until(lambda: c.log(1).count("event=started") == 2, 30, "n1 has restarted")
+            c.stop(1)
+    c.start(1)
+    await_incidents(c)
 
 
 @test(up=False)
@@ -154,3 +170,23 @@ def the_page_shows_incidents_until_they_are_acknowledged(c):
         paxfs(c, 1, "incidents", "acknowledge")
         wait_until(lambda: not text_of(page, "#reasons li"), 20, "the incident has gone")
         check(not page.errors, page.errors)
+
+
+@test(nodes=1, up=False, verify=False)
+def doctor_has_a_note_while_no_alert_can_leave_the_host(c):
+    def expect(change, mark, text):
+        result = host.run(change + " && paxfs doctor --state /srv/state", expect=None)
+        check(re.search("^%s +alerts .*%s" % (mark, text), result.output, re.M), result)
+        if mark == "note" and result.code == 0: # the machine can cause a warning
+            check("all checks passed, but see the note" in result.output, result)
+
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("paxfs init --state /srv/state && paxfs mount /srv/state /srv/shared")
+        expect("rm -f /usr/{,local/}{,s}bin/sendmail", "note", "sendmail is not installed")
+        findings = json.loads(host.run("paxfs doctor --state /srv/state --json", expect=None).output)["findings"]
+        check([line["level"] for line in findings if line["about"] == "alerts"] == ["ok"], findings)
+        expect("ln -s /bin/true /usr/sbin/sendmail", "note", "no alert for this state directory")
+        expect("echo /srv/state /srv/shared paxfs defaults >/etc/fstab", "ok", "mailed to root")
+        expect("sed -i s/defaults/noauto/ /etc/fstab", "note", "no alert for this state directory")
+        expect("ln -s /srv/state /var/lib/paxfs-b", "ok", "mailed to root")
