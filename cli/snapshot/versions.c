@@ -200,6 +200,10 @@ int versions_list(const char *path, bool as_json)
                  path);
         return -1;
     }
+    if (strncmp(p.path + p.mount_size, "/.paxfs/", strlen("/.paxfs/")) == 0) {
+        complain("%s is inside .paxfs; give the file's ordinary path in the mount", path);
+        return -1;
+    }
     const struct versions *v = find_versions(&p);
     if (v->error)
         complain("cannot look for %s in every snapshot: %s; see %s", p.path, strerror(v->error),

@@ -64,6 +64,7 @@ def snapshot_list_does_not_report_an_unreadable_path_as_missing(c):
         snapshot(c, 1, "create", name)
     refused("symbolic link", *LIST, c.mnt(1, "link/file"))
     refused("not below a paxfs mount point", *LIST, c.state(1))
+    refused("ordinary path", *LIST, c.mnt(1, ".paxfs/snapshots/a/dir/file"))
     refused("usage", *LIST, path, path)
     refused("usage", *LIST, path, "--state", c.state(1))
     refused("Permission denied", *LIST, path, runner=user)
