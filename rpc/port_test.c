@@ -7,7 +7,7 @@
 #include "rpc/transport_internal.h"
 
 #define VALID_NS    (10 * NS_PER_S)
-#define UNPROVED_NS (5 * NS_PER_S) /* less than the wait of `paxfs status --can-stop` */
+#define UNPROVED_NS (5 * NS_PER_S)
 #define CLOSED_NS   (15 * NS_PER_S)
 
 void transport_set_translated(struct transport *t, bool is_translated)
@@ -15,38 +15,51 @@ void transport_set_translated(struct transport *t, bool is_translated)
     t->is_translated = is_translated;
 }
 
+static bool can_test(const struct transport *t)
+{
+    bool has_link = false;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        has_link |= t->peers[i].live != NULL;
+    return has_link && t->is_translated && t->level >= LEVEL_INCIDENTS;
+}
+
+static bool has_free_link(const struct transport *t)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct connection *c = t->peers[i].live;
+        if (c && !c->is_writing && !connection_is_congested(c))
+            return true;
+    }
+    return false;
+}
+
 void transport_test_port(struct transport *t)
 {
+    t->port_test.has_passed = false;
     t->port_test.valid_ns = 0;
 }
 
 bool transport_port_is_unproved(const struct transport *t)
 {
-    return t->port_test.waited_ns > UNPROVED_NS;
+    return can_test(t) && (!t->port_test.has_passed || t->port_test.waited_ns > UNPROVED_NS);
 }
 
 void port_test_on_reached(struct transport *t)
 {
-    t->port_test = (struct port_test){.valid_ns = VALID_NS};
+    t->port_test = (struct port_test){.has_passed = true, .valid_ns = VALID_NS};
 }
 
 void port_test_tend(struct transport *t, uint64_t elapsed_ns)
 {
     struct port_test *test = &t->port_test;
-    bool has_link = false, has_free_link = false;
-    for (uint32_t i = 0; i < MEMBERS_MAX && t->is_translated; i++) {
-        const struct connection *c = t->peers[i].live;
-        has_link |= c != NULL;
-        has_free_link |= c && !c->is_writing && !connection_is_congested(c);
-    }
-    if (!has_link || t->level < LEVEL_INCIDENTS) {
+    if (!can_test(t)) {
         *test = (struct port_test){0};
     } else if (test->valid_ns > elapsed_ns) {
         test->valid_ns -= elapsed_ns;
     } else {
         test->valid_ns = 0;
         test->waited_ns += elapsed_ns;
-        test->uncongested_ns += has_free_link ? elapsed_ns : 0;
+        test->uncongested_ns += has_free_link(t) ? elapsed_ns : 0;
     }
 }
 

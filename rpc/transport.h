@@ -193,7 +193,7 @@ void transport_proofs(const struct transport *t, struct proofs *all);
 void transport_set_translated(struct transport *t, bool is_translated);
 /* Begins that test immediately, unless it is running. */
 void transport_test_port(struct transport *t);
-/* Returns true if the test has run for 5 s without a connection from a member. */
+/* Returns true until that test has passed, and if a repetition has failed for 5 s. */
 bool transport_port_is_unproved(const struct transport *t);
 
 /* Returns true if member @index is connected from the IP address of @address. */

@@ -54,6 +54,7 @@ struct peer {
 };
 
 struct port_test {
+    bool has_passed;         /* since transport_test_port(), and since the host last had no link */
     uint64_t valid_ns;       /* the time until the next test */
     uint64_t waited_ns;      /* the duration of the running test */
     uint64_t uncongested_ns; /* the part of it in which a probe could not have starved */

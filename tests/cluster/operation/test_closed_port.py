@@ -68,3 +68,13 @@ def a_host_that_could_rejoin_is_not_reported_for_its_port(c):
         second.run(PAXFS + "start")
         third.run(PAXFS + "start")
         await_fine([first, second, third])
+
+
+@test(nodes=1, up=False, verify=False, limit=240)
+def can_stop_does_not_take_an_interrupted_port_test_for_a_passed_one(c):
+    with cluster(c) as (_, _, third):
+        pause = "kill -STOP {0}; sleep 3; kill -CONT {0}".format(third.status()["node"]["pid"])
+        third.run("paxfs status --can-stop --wait 30")
+        close_port(third)
+        output = third.run("paxfs status --can-stop & sleep 1; %s; wait $!" % pause, expect=1).output
+        check("its advertised address" in output, output)
