@@ -8,10 +8,18 @@
     PATH: "{{ paxfs_prefix | default('/opt/paxfs') }}/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
   vars:
     ansible_pipelining: true  # keeps the secrets out of temporary files on the hosts
-    members: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('host.stdout', 'search', 'member')
+    member_name: "{{ paxfs_name | default(inventory_hostname) }}"
+    is_arbiter: "{{ paxfs_arbiter | default(false) | bool }}"
+    addresses: --listen {{ paxfs_address }} {{ '--advertise ' ~ paxfs_advertise if paxfs_advertise is defined else '' }}
+    members: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('host.stdout_lines', 'contains', 'member')
                  | map(attribute='inventory_hostname') | list }}"
-    statuses: "{{ members | map('extract', hostvars, ['status', 'stdout']) | map('from_json') | list }}"
-    joins: "{{ members | length > 0 and inventory_hostname not in members }}"
+    joins: "{{ (members | length > 0 or is_arbiter) and inventory_hostname not in members }}"
+    started: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('status.stdout', 'defined')
+                 | map(attribute='inventory_hostname') | list }}"
+    statuses: "{{ started | map('extract', hostvars, ['status', 'stdout']) | map('from_json') | list }}"
+    # This host changes the cluster, which an arbiter cannot do.
+    manager: "{{ started | map('extract', hostvars) | rejectattr('host.stdout_lines', 'contains', 'arbiter')
+                 | map(attribute='inventory_hostname') | first | default('') }}"
   tasks:
     - name: Examine the host
       ansible.builtin.shell: |
@@ -26,8 +34,33 @@
         fi
         if [ -e /var/lib/paxfs/members ]; then echo member; fi
         if [ -e /var/lib/paxfs/config ] && ! grep -qx joined=1 /var/lib/paxfs/config; then echo founder; fi
+        if grep -qsx arbiter=1 /var/lib/paxfs/config; then echo arbiter; fi
+        if ! findmnt --types fuse.paxfs,autofs --mountpoint {{ paxfs_mount | quote }} >/dev/null &&
+           ls -A {{ paxfs_mount | quote }}/ 2>/dev/null | grep -qvxF PAXFS-IS-NOT-MOUNTED-HERE; then
+          echo occupied
+        fi
+        grep -s ^name= /var/lib/paxfs/config || true
       register: host
       changed_when: false
+
+    - name: Compare the member with the inventory
+      vars:
+        stored_name: "{{ host.stdout_lines[-1] | replace('name=', '') }}"
+        stored_arbiter: "{{ 'arbiter' in host.stdout_lines }}"
+      ansible.builtin.fail:
+        msg: This host is already a member, with another name or role. In the inventory, give {{ inventory_hostname }}
+             the variables paxfs_name={{ stored_name }} paxfs_arbiter={{ stored_arbiter | lower }}
+      when: inventory_hostname in members and (stored_name != member_name | string or stored_arbiter != is_arbiter)
+
+    - name: Refuse to mount over files
+      ansible.builtin.fail:
+        msg: "{{ paxfs_mount }} is not empty, and the mount would hide its files. Move them to another directory,
+              repeat the playbook, and then copy them into the mount."
+      when: not is_arbiter and 'occupied' in host.stdout_lines
+
+    - name: Require the advertised port  # init and join have different defaults
+      ansible.builtin.fail: {msg: "paxfs_advertise has no port. Write it as ADDRESS:PORT."}
+      when: paxfs_advertise is defined and paxfs_advertise is not search(':[0-9]+$')
 
     - name: Refuse to create a cluster by mistake
       ansible.builtin.assert:
@@ -39,7 +72,7 @@
     - name: Check the key  # no_log would hide a failed lookup
       ansible.builtin.assert: {that: paxfs_key | length == 64, quiet: true}
 
-    - when: "'installed' not in host.stdout"  # an upgrade here would restart all daemons at the same time
+    - when: "'installed' not in host.stdout_lines"  # an upgrade here would restart all daemons at the same time
       block: &install
         - name: Copy the package
           ansible.builtin.copy: {src: "{{ paxfs_package }}", mode: "644",
@@ -60,8 +93,12 @@
 
     - name: Create the cluster, or start a stopped member
       ansible.builtin.command:
-        cmd: paxfs init --name {{ inventory_hostname }} --key-file - --cluster
-             {% for name in groups.paxfs %}{{ name }}={{ hostvars[name].paxfs_address }}{{
+        # An arbiter is no founder, but must be in its own list. On a member, --listen could change the address.
+        cmd: paxfs init --name {{ member_name }} --key-file -
+             {{ addresses if paxfs_advertise is defined and inventory_hostname not in members else '' }} --cluster
+             {% for name in groups.paxfs if is_arbiter or not hostvars[name].paxfs_arbiter | default(false) | bool %}{{
+             hostvars[name].paxfs_name | default(name) }}={{
+             hostvars[name].paxfs_advertise | default(hostvars[name].paxfs_address) }}{{
              '' if loop.last else ',' }}{% endfor %}
         stdin: "{{ paxfs_key }}"
       when: not joins
@@ -71,8 +108,16 @@
       no_log: true
 
     - name: Report a failure of paxfs init
-      ansible.builtin.fail: {msg: "{{ init.stderr or init.msg }}"}
+      ansible.builtin.fail:
+        msg: "{{ 'This host is a member, so first compare the inventory with paxfs member ls. '
+                 if inventory_hostname in members else '' }}{{ init.stderr or init.msg }}"
       when: not joins and init.rc != 0
+
+    - name: Show the warnings of paxfs init
+      vars:
+        lines: "{{ init.stderr_lines + init.stdout_lines | select('match', 'WARNING') | list }}"
+      ansible.builtin.debug: {msg: "{{ lines }}"}
+      when: not joins and lines | length > 0
 
     - name: Wait for a quorum
       ansible.builtin.command: paxfs status --json
@@ -90,29 +135,49 @@
     - when: joins
       throttle: 1
       vars:
-        replaces: "{{ inventory_hostname in statuses[0].members | map(attribute='name') }}"
+        previous: "{{ statuses[0].members | selectattr('name', 'eq', member_name | string) | list }}"
+        replaces: "{{ previous | length > 0 }}"
       block:
+        - name: Require a member that can invite
+          ansible.builtin.fail: {msg: No member of this run stores the files. Include one in the inventory and --limit.}
+          when: not manager
+
         - name: Refuse a host that could not join
           ansible.builtin.fail: {msg: "paxfs init has run on this host. Run paxfs stop, and move /var/lib/paxfs aside."}
-          when: "'founder' in host.stdout"
+          when: "'founder' in host.stdout_lines"
 
         - name: Refuse to replace a member by mistake
           ansible.builtin.fail:
             msg: This member has no state. If that is lost permanently, add -e paxfs_replace={{ inventory_hostname }}.
           when: replaces and inventory_hostname not in (paxfs_replace | default('')).split(',')
 
+        - name: Refuse to change the role of a member
+          ansible.builtin.fail:
+            msg: A replaced member keeps its role. In the inventory, set paxfs_arbiter={{ (not is_arbiter) | lower }}.
+          when: replaces and previous[0].arbiter | default(false) != is_arbiter
+
+        - name: Wait for the feature level of arbiters  # a new cluster reaches it after it has formed
+          ansible.builtin.command: paxfs status --json
+          delegate_to: &manager "{{ manager or inventory_hostname }}"  # Ansible 2.19 needs one even for a skipped task
+          when: is_arbiter
+          register: cluster
+          until: (cluster.stdout | from_json).membership.level | default(0) >= 8
+          retries: *retries
+          changed_when: false
+          failed_when: false
+
         - name: Invite the host
           ansible.builtin.command:
-            cmd: paxfs member {{ 'replace ' + inventory_hostname if replaces else 'add' }} {{ inventory_hostname }}
-                 --json
-          delegate_to: "{{ members[0] }}"
+            cmd: paxfs member {{ 'replace ' ~ member_name if replaces else 'add' }} {{ member_name }} --json
+                 {{ '--arbiter' if is_arbiter and not replaces else '' }}
+          delegate_to: *manager
           register: invitation
           failed_when: false
           no_log: true
 
         - name: Join the cluster
           ansible.builtin.command:
-            cmd: paxfs join --listen {{ paxfs_address }} --token-file -
+            cmd: paxfs join {{ addresses }} --token-file -
             stdin: "{{ (invitation.stdout | from_json).token }}"
           when: invitation.rc == 0
           register: join
@@ -124,9 +189,19 @@
           when: invitation.rc != 0 or join.rc != 0
 
     - name: Mount the filesystem, also at each boot
-      ansible.builtin.command: paxfs mount {{ paxfs_mount | quote }} --update-fstab
+      ansible.builtin.command:  # "defaults" drops the options that the inventory no longer has
+        cmd: paxfs mount {{ paxfs_mount | quote }} --update-fstab
+             {{ '-o defaults,' ~ paxfs_mount_options | quote if paxfs_mount_options | default('') else '' }}
+      when: not is_arbiter
       register: mount
       changed_when: "'is already mounted' not in mount.stdout or 'already has' not in mount.stdout"
+
+    - name: Show the warnings of paxfs join and paxfs mount
+      vars:
+        lines: "{{ join.stderr_lines | default([]) + join.stdout_lines | default([]) | select('match', 'WARNING') | list
+                   + mount.stderr_lines | default([]) }}"
+      ansible.builtin.debug: {msg: "{{ lines }}"}
+      when: lines | length > 0
 
     - &wait
       name: Wait until the host works
@@ -140,7 +215,7 @@
 
     - name: Schedule snapshots
       ansible.builtin.command: paxfs snapshot schedule {{ paxfs_snapshots }} --json
-      run_once: true
+      when: inventory_hostname == manager
       register: schedule
       changed_when: schedule.rc == 0 and (schedule.stdout | from_json).changed
 
@@ -176,3 +251,22 @@
       ansible.builtin.reboot:
 
     - *wait
+
+- name: Check the hosts
+  hosts: paxfs
+  tags: [upgrade]  # without "never", it also follows the first play
+  become: true
+  gather_facts: false
+  environment: *environment
+  vars:
+    ansible_pipelining: true
+  tasks:
+    - name: Run paxfs doctor
+      ansible.builtin.command: paxfs doctor
+      register: doctor
+      changed_when: false
+      failed_when: false
+
+    - name: Show the report of paxfs doctor  # all of it, because a passed check can have advice too
+      ansible.builtin.debug: {msg: "{{ doctor.stdout_lines + doctor.stderr_lines }}"}
+      failed_when: doctor.rc not in [0, 1]  # 1 means warnings
