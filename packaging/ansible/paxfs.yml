@@ -35,7 +35,8 @@
         if [ -e /var/lib/paxfs/members ]; then echo member; fi
         if [ -e /var/lib/paxfs/config ] && ! grep -qx joined=1 /var/lib/paxfs/config; then echo founder; fi
         if grep -qsx arbiter=1 /var/lib/paxfs/config; then echo arbiter; fi
-        if ! findmnt --types fuse.paxfs,autofs --mountpoint {{ paxfs_mount | quote }} >/dev/null &&
+        has_type() { findmnt --mountpoint {{ paxfs_mount | quote }} --types "$@" >/dev/null; }
+        if ! has_type fuse.paxfs && ! { has_type autofs && has_type paxfs,fuse.paxfs --fstab; } &&
            ls -A {{ paxfs_mount | quote }}/ 2>/dev/null | grep -qvxF PAXFS-IS-NOT-MOUNTED-HERE; then
           echo occupied
         fi
@@ -61,6 +62,12 @@
     - name: Require the advertised port  # init and join have different defaults
       ansible.builtin.fail: {msg: "paxfs_advertise has no port. Write it as ADDRESS:PORT."}
       when: paxfs_advertise is defined and paxfs_advertise is not search(':[0-9]+$')
+
+    - name: Require distinct names  # a replacement would remove the member of the other host
+      vars:
+        names: "{% for name in groups.paxfs %}{{ hostvars[name].paxfs_name | default(name) }} {% endfor %}"
+      ansible.builtin.fail: {msg: "Two hosts have the same member name. Give each its own paxfs_name."}
+      when: names.split() | unique | length != groups.paxfs | length
 
     - name: Refuse to create a cluster by mistake
       ansible.builtin.assert:
@@ -93,10 +100,11 @@
 
     - name: Create the cluster, or start a stopped member
       ansible.builtin.command:
-        # An arbiter is no founder, but must be in its own list. On a member, --listen could change the address.
+        # An arbiter is no founder, but is in a member's list. On a member, --listen could change the address.
         cmd: paxfs init --name {{ member_name }} --key-file -
              {{ addresses if paxfs_advertise is defined and inventory_hostname not in members else '' }} --cluster
-             {% for name in groups.paxfs if is_arbiter or not hostvars[name].paxfs_arbiter | default(false) | bool %}{{
+             {% for name in groups.paxfs
+                if inventory_hostname in members or not hostvars[name].paxfs_arbiter | default(false) | bool %}{{
              hostvars[name].paxfs_name | default(name) }}={{
              hostvars[name].paxfs_advertise | default(hostvars[name].paxfs_address) }}{{
              '' if loop.last else ',' }}{% endfor %}
@@ -109,8 +117,9 @@
 
     - name: Report a failure of paxfs init
       ansible.builtin.fail:
-        msg: "{{ 'This host is a member, so first compare the inventory with paxfs member ls. '
-                 if inventory_hostname in members else '' }}{{ init.stderr or init.msg }}"
+        msg: "{{ 'This host is a member, so first compare the inventory with paxfs member ls. ' ~
+                 (init.stderr or init.msg) | regex_replace('; if you no longer need it.*', '')
+                 if inventory_hostname in members else init.stderr or init.msg }}"
       when: not joins and init.rc != 0
 
     - name: Show the warnings of paxfs init

@@ -79,6 +79,8 @@ def files_in_the_mount_point_or_a_missing_port_stop_the_playbook_before_any_chan
     use_hosts_of(site, "Optional variables")
     with edited(site, "/^web2/s/:17600//"):
         check(not site.play(DEBIAN_13 + CREATE, "has no port"), "a host was changed")
+    with edited(site, "/^web2/s/$/ paxfs_name=web3/"):
+        check(not site.play(DEBIAN_13 + CREATE, "the same member name"), "a host was changed")
 
 
 @test(needs=site, limit=600)
@@ -146,7 +148,7 @@ def the_whole_report_of_doctor_is_shown_and_only_a_failure_fails_the_run(site):
     host.run("mount --bind /srv /mnt && { chattr -i /mnt/shared; touch /mnt/shared/covered; } && umount /mnt")
     site.play(command)
     report = shown(site, "Show the report of paxfs doctor")
-    subjects = re.findall(r"(?m)^(?:ok  |warn)(  \S+ )", host.run("paxfs doctor", expect=1).output)
+    subjects = re.findall(r"(?m)^(?:ok  |note|warn)(  \S+ )", host.run("paxfs doctor", expect=1).output)
     check(subjects and all(subject in report for subject in subjects) and "unreplicated files" in report, report)
     host.run("chmod 777 /var/lib/paxfs")
     site.play(command, "chmod 700")
