@@ -1,11 +1,12 @@
-"""Runs the manual's recipes for rclone, restic, borg and Samba."""
-import contextlib, glob, os, pathlib, re, signal, subprocess, time
+"""Runs the manual's recipes for rclone, restic, borg, SQLite, uploads and Samba."""
+import contextlib, glob, os, pathlib, re, signal, sqlite3, subprocess, time
 
 from backup_directories import Directory
 from backups import check_says, fill_tree, tree_of
 from failover_recipes import code_blocks
 from harness import PAXFS, Failed, check, free_port, run, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
+from streams import MIB, buffered_writes, up
 
 
 class Recipe:
@@ -127,6 +128,71 @@ def the_rclone_recipe_pauses_until_a_missing_backup_is_back_given_up_or_expired(
 @test(nodes=1)
 def the_rclone_recipe_of_0_14_1_keeps_the_copy_of_a_missing_backup(c):
     check_mirror_of_missing_files(c, UNFILTERED_MIRROR)
+
+
+@test(nodes=1)
+def the_encryption_recipe_hides_names_and_data_and_restores_with_only_the_password(c):
+    recipe, d = Recipe(c, "Encrypted copies in an object store"), Directory(c, name="paxfs")
+    recipe.prelude = 'paxfs() { "%s" "$@"; }\n' % PAXFS
+    definition = recipe.blocks[0].replace("type = s3", "type = local").replace("BUCKET", c.dir + "/BUCKET")
+    pathlib.Path(c.mnt(1, "letter")).write_text("confidential")
+    d.back_up()
+    d.back_up()
+    recipe.shell(definition)
+    Recipe(c, "Remote copies with rclone").run(0)
+    run("grep", "-r", "confidential", d.path)
+    run("grep", "-r", "confidential", c.dir + "/BUCKET", expect=1)
+    check(not list(pathlib.Path(c.dir, "BUCKET").rglob("*.pax*")), "the names are readable")
+    recipe.shell("rm -r .config; echo wrong >backup-password\n" + definition)
+    check_says(recipe.run(1, expect=3), "directory not found")
+    recipe.shell("rm -r .config; echo secret >backup-password\n" + definition)
+    recipe.run(1)
+    d.path, = glob.glob(c.dir + "/fetched/*")
+    d.check_current()
+
+
+def check_sqlite_recipe(c, mode):
+    recipe, path = Recipe(c, "Backing up a live SQLite database"), c.mnt(2, "app/app.db")
+    os.mkdir(c.mnt(2, "app"))
+    with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as db:
+        # The small cache makes the open transaction write to the files.
+        db.executescript("""PRAGMA journal_mode = %s; PRAGMA cache_size = 5; CREATE TABLE t(state, padding);
+            WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 50)
+            INSERT INTO t SELECT 'saved', zeroblob(3000) FROM n;
+            BEGIN; UPDATE t SET state = 'later'""" % mode)
+        recipe.run(0)
+        db.execute("COMMIT")
+    run("sqlite3", path, ".dbconfig no_ckpt_on_close on", "DELETE FROM t") # leaves app.db-wal
+    os.rename(path, path + ".old")
+    recipe.run(0, expect=1)
+    check(not snapshot_names(c, 1), "the snapshot was left behind")
+    recipe.run(1)
+    found = run("sqlite3", path, "PRAGMA integrity_check; SELECT state, count(*) FROM t GROUP BY state").output
+    check(found == "ok\nsaved|50\n", found)
+
+
+@test()
+def the_sqlite_recipe_saves_the_commits_in_the_wal_of_another_host(c):
+    check_sqlite_recipe(c, "WAL")
+
+
+@test()
+def the_sqlite_recipe_rolls_back_the_open_transaction_of_another_host(c):
+    check_sqlite_recipe(c, "DELETE")
+
+
+@test(up=False)
+def the_upload_recipe_is_buffered_and_publishes_the_whole_file(c):
+    recipe, data = Recipe(up(c), "Uploads with `buffered`"), os.urandom(2 * MIB)
+    pathlib.Path(c.dir, "video.mp4").write_bytes(data)
+    c.claim(1, "uploads")
+
+    def is_buffered():
+        recipe.shell(recipe.blocks[0].replace("HOST", "-D /usr/lib/openssh/sftp-server"))
+        return buffered_writes(c, 1) > 0
+    wait_until(is_buffered, 20, "an upload is buffered")
+    check(os.listdir(c.mnt(2, "uploads")) == ["video.mp4"], "the upload was not renamed")
+    check(pathlib.Path(c.mnt(2, "uploads/video.mp4")).read_bytes() == data, "the upload differs")
 
 
 def back_up_twice_and_restore(c, program, init):
