@@ -181,8 +181,8 @@ def a_host_whose_name_resolves_to_loopback_rejoins_when_its_address_returns(c):
         check("127.0.1.1" not in log, log)
 
 
-def procedure(heading):
-    with open(os.path.join(REPOSITORY, "docs", "OPERATING.md")) as f:
+def procedure(heading, page="OPERATING.md"):
+    with open(os.path.join(REPOSITORY, "docs", page)) as f:
         return f.read().split("\n### %s\n" % heading)[1].split("```")[1].removeprefix("sh\n")
 
 
@@ -252,7 +252,8 @@ def founders_with_the_same_member_list_and_key_get_a_new_identity_each_time(c):
 @host_test
 def the_log_continues_in_a_new_file_after_logrotate(c):
     with cluster(c, 2) as (first, second):
-        second.run("cat >/etc/logrotate.d/paxfs <<'END'\n%sEND" % procedure("Log rotation"))
+        rules = procedure("Log rotation", "reference/platforms.md")
+        second.run("cat >/etc/logrotate.d/paxfs <<'END'\n%sEND" % rules)
         for action in "true", "paxfs restart":
             second.run("logrotate --force --state /run/rotated /etc/logrotate.d/paxfs && " + action)
             first.run("paxfs stop")
