@@ -77,16 +77,18 @@ enum {
      * store has stubs instead of file data, and it receives the writes of other hosts without their
      * data (docs/internals/light-members.md). */
     LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
-    LEVEL_FINISHED = LEVEL_FOURTEENTH,
     /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file.
      * Administrative commands carry their conditions. The log records the closing of a written
-     * file. Members report their incidents, and which members they cannot connect to. */
+     * file. Members report their incidents, and which members they cannot connect to.
+     * The membership record contains the names of removed members. */
+    LEVEL_FIFTEENTH = 15, /* version 1.0.0 */
+    LEVEL_MARKS = LEVEL_FIFTEENTH,
+    LEVEL_FILE_CLAIMS = LEVEL_FIFTEENTH,
+    LEVEL_CONDITIONS = LEVEL_FIFTEENTH,
+    LEVEL_CLOSE_EVENTS = LEVEL_FIFTEENTH,
+    LEVEL_INCIDENTS = LEVEL_FIFTEENTH,
+    LEVEL_FINISHED = LEVEL_FIFTEENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
-    LEVEL_MARKS = LEVEL_BEGUN,
-    LEVEL_FILE_CLAIMS = LEVEL_BEGUN,
-    LEVEL_CONDITIONS = LEVEL_BEGUN,
-    LEVEL_CLOSE_EVENTS = LEVEL_BEGUN,
-    LEVEL_INCIDENTS = LEVEL_BEGUN,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

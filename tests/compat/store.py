@@ -147,9 +147,9 @@ def main() -> None:
     os.environ.pop("PAXFS_UNFINISHED", None)
     sys.path += glob.glob(os.path.join(HERE, "../cluster/*/"))
     sys.dont_write_bytecode = True
-    import records
+    import records, releases
 
-    level = int(run(records.PAXFS, "--version").split()[1].split(".")[1]) # version 0.N has feature level N
+    level = releases.level_of(run(records.PAXFS, "--version").split()[1])
     with records.cluster() as c:
         store(records.PAXFS, c.dir, level, os.path.join(HERE, commit))
     if level >= 11:

@@ -5,7 +5,9 @@ step, an ordinary user logs in with ssh. After each step with a quorum, all sync
 import contextlib, functools, os, re
 
 import hosts
-from harness import AFTER_FIRST, REPOSITORY, Failed, check, note, run, scratch_directory, test
+from harness import AFTER_FIRST, BIN, REPOSITORY, Failed, check, note, run, scratch_directory, test
+from host_clusters import root_of
+from releases import COMPAT, LAST, LEVEL
 from virtual_machine import FSTAB, MEMBER, VirtualMachine, end
 
 STEPS = AFTER_FIRST
@@ -125,6 +127,10 @@ def step(function):
 
 @step
 def joins_and_mounts(c):
+    """The first host runs the last release until the next step, which needs the feature level of that release."""
+    released = run(os.path.join(COMPAT, "build"), LAST, timeout=720).output.splitlines()[-1]
+    run("cp", "-rLT", released, root_of(c.first) + "/opt/released")
+    c.first.run("ln -sf /opt/released/* /usr/sbin/")
     lines = hosts.joining_lines(c.first.run("paxfs init").output)
     c.second.run(lines[0])
     for host in c.net.hosts:
@@ -142,6 +148,21 @@ def joins_and_mounts(c):
     c.machine.save_root()
     note(c.machine.run("uname -r; dpkg-query -W systemd 'libfuse3-[0-9]'; "
                        "paxfs doctor | grep -E '^\\S+ +(kernel|state) '").output.strip())
+
+
+@step
+def upgrades_from_the_last_release_with_an_open_file(c):
+    c.set_quorum(True)
+    c.machine.run("paxfs stop && dpkg -i previous.deb && paxfs start", 300)
+    c.check_files()
+    c.machine.run("""set -e; exec 5>/srv/shared/open; echo before >&5
+        dpkg -i paxfs.deb 5>&- | tee /run/printed; grep -q '^restarted: ' /run/printed
+        echo after >&5; sync /srv/shared/open; cmp /proc/$(pgrep -x paxfsd)/exe /usr/sbin/paxfsd""", 300)
+    check(c.second.run("cat /srv/shared/open").output == "before\nafter\n", "the open file has other data")
+    c.check_systemd()
+    c.first.run("paxfs stop && ln -sf %s/* /usr/sbin/ && paxfs start" % BIN)
+    c.await_command("paxfs upgrade finish")
+    c.machine.poll(lambda: c.second.status()["membership"]["level"] == LEVEL, 60, "the feature level rises")
 
 
 @step
@@ -228,18 +249,6 @@ def boots_without_a_quorum(c):
     c.log_in()
     c.check_systemd()
     c.set_quorum(True)
-
-
-@step
-def upgrades_from_the_last_release_with_an_open_file(c):
-    c.set_quorum(True)
-    c.machine.run("paxfs stop && dpkg -i previous.deb && paxfs start", 300)
-    c.check_files()
-    c.machine.run("""set -e; exec 5>/srv/shared/open; echo before >&5
-        dpkg -i paxfs.deb 5>&- | tee /run/printed; grep -q '^restarted: ' /run/printed
-        echo after >&5; sync /srv/shared/open; cmp /proc/$(pgrep -x paxfsd)/exe /usr/sbin/paxfsd""", 300)
-    check(c.second.run("cat /srv/shared/open").output == "before\nafter\n", "the open file has other data")
-    c.check_systemd()
 
 
 def boot_with_entry(c, entry, has_quorum):

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -256,7 +255,6 @@ Test(fs_ahead, matches_synchronous_execution)
 
 Test(fs_ahead, matches_synchronous_execution_with_claims_of_files)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     run(LEVEL_FILE_CLAIMS);
     cr_expect_gt(claim_count, 10, REPLAY, seed);
 }

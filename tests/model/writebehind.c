@@ -799,7 +799,6 @@ Test(random, buffered_writes_are_applied_once_and_in_order)
 
 Test(random, claims_of_files_lose_nothing)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     sim_claims_files = true;
     run_all(true);
     run_all_streams(); /* which requires merged writes, and therefore claims */

@@ -402,6 +402,7 @@ def data_stored_by_version_0_14_2_with_an_arbiter_opens_intact(c: harness.Cluste
 def the_finished_feature_level_has_archives_and_tests_that_open_them(c: harness.Cluster) -> None:
     os.environ.pop("PAXFS_UNFINISHED", None)
     finished = level(c.up(), 1)
+    major, minor, _ = c.status(1)["node"]["version"].split(".")
     remedy = "; run tests/compat/store.py on the commit that finishes it, as CONTRIBUTING.md describes"
     check(finished in RELEASES, "RELEASES lacks feature level %d%s" % (finished, remedy))
     for kind, file, ending in (("", "compat", "opens_intact"),
@@ -409,5 +410,5 @@ def the_finished_feature_level_has_archives_and_tests_that_open_them(c: harness.
                                ("arbiter", "archives", "with_an_arbiter_opens_intact")):
         path = os.path.join(COMPAT, archive_name(kind, finished) + ".tar.zst")
         check(os.path.exists(path), "feature level %d lacks the archive %s%s" % (finished, path, remedy))
-        name = "%s.data_stored_by_version_0_%d_%s" % (file, finished, ending)
+        name = "%s.data_stored_by_version_%s_%s_%s" % (file, major, minor, ending)
         check(name in harness.TESTS, "no test opens %s; add %s" % (path, name))

@@ -6,8 +6,6 @@ from harness import check, test, wait_until
 from host_clusters import await_fine
 from hosts import joining_lines
 
-PAXFS = "PAXFS_UNFINISHED=1 paxfs "
-
 
 @contextlib.contextmanager
 def cluster(c):
@@ -15,11 +13,11 @@ def cluster(c):
     with Cloud(c, 3) as cloud:
         first, second, third = cloud.hosts
         cloud.place(second, "192.0.2.2", "192.0.2.2")
-        lines = joining_lines(first.run(PAXFS + "init --advertise 192.0.2.1").output)
-        second.run(lines[0].replace("paxfs ", PAXFS, 1))
-        third.run(lines[1].replace("paxfs ", PAXFS, 1) + " --advertise 192.0.2.3")
+        lines = joining_lines(first.run("paxfs init --advertise 192.0.2.1").output)
+        second.run(lines[0])
+        third.run(lines[1] + " --advertise 192.0.2.3")
         for host in cloud.hosts:
-            host.run(PAXFS + "mount /srv/shared --update-fstab")
+            host.run("paxfs mount /srv/shared --update-fstab")
         await_fine(cloud.hosts)
         yield cloud.hosts
 
@@ -45,7 +43,7 @@ def a_closed_advertised_port_is_reported_and_can_stop_refuses(c):
         first.run("grep -F 'paxfs_problem{code=\"port_closed\"} 1' /srv/shared/.paxfs/metrics")
         third.run("nft delete table ip firewall")
         await_fine(hosts)
-        third.run("paxfs status --can-stop --wait 30 && paxfs stop && " + PAXFS + "start")
+        third.run("paxfs status --can-stop --wait 30 && paxfs stop && paxfs start")
         await_fine(hosts)
 
 
@@ -65,8 +63,8 @@ def a_host_that_could_rejoin_is_not_reported_for_its_port(c):
         for host in second, third:
             host.run("paxfs stop")
         check_silence([first])
-        second.run(PAXFS + "start")
-        third.run(PAXFS + "start")
+        second.run("paxfs start")
+        third.run("paxfs start")
         await_fine([first, second, third])
 
 

@@ -183,6 +183,7 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light:
     load = Load(c, order)
     load.await_progress(10)
     finish(c, order[0])
+    wait_until(lambda: all(level(c, k) == LEVEL for k in order), 20, "all hosts have the current feature level")
     load.await_progress(10)
     load.end()
     do_everything(c)

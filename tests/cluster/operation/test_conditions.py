@@ -10,7 +10,6 @@ UNFINISHED = "replacement_unfinished"
 
 
 def up(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     c.up()
     wait_until(lambda: all(c.status(k)["membership"]["level"] >= 15 for k in c.numbers()), 20, "feature level 15")
 

@@ -21,9 +21,7 @@ def a_new_cluster_starts_at_the_current_feature_level(c):
             run(PAXFS, "stop", "--state", state)
 
 
-@test(up=False)
+@test()
 def the_root_directory_of_a_new_cluster_has_the_same_date_on_all_hosts(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    c.up()
     times = {tuple(run("stat", "-c", "%.9W %.9Y %.9Z", c.mnt(k, ".")).output.split()) for k in c.members()}
     check(len(times) == 1 and all(float(time) > 0 for time in min(times)), times)

@@ -210,11 +210,8 @@ def init_warns_of_another_address_in_the_list(c):
         says(host.run(line.replace(host.address, "10.0.0.9")), "paxfs member set-addr n1 10.0.0.9:")
 
 
-@test(nodes=1, up=False)
+@test(nodes=1)
 def a_repeated_flock_keeps_its_age(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    c.up()
-
     def age():
         return json.loads(paxfs(c, 1, "locks", "--json").output)["locks"][0]["since_s"]
     with open(c.mnt(1, "lock"), "w") as f:

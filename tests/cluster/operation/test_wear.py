@@ -3,6 +3,7 @@ import contextlib, mmap, os, re, sqlite3, time
 
 from harness import PAXFS, check, note, now, run, test, wait_until
 from inotify import DELETE_SELF, MODIFY, Watch, await_active, notify
+from releases import level, up_at_level_14
 from reports import metric
 from watch_command import Watcher
 
@@ -62,12 +63,9 @@ def the_inserts_of_sqlite_share_transactions(c):
     check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
 
 
-def up_at_level(c, level):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    if level == 15:
-        os.environ["PAXFS_UNFINISHED"] = "1"
+def up(c):
     c.up()
-    wait_until(lambda: all(c.status(k)["membership"]["level"] == level for k in HOSTS), 20, "feature level %d" % level)
+    wait_until(lambda: all(level(c, k) >= 15 for k in HOSTS), 20, "feature level 15")
 
 
 def publish(temporary, path):
@@ -79,7 +77,7 @@ def publish(temporary, path):
 
 @test(up=False)
 def replacements_by_rename_and_mail_deliveries_share_transactions(c):
-    up_at_level(c, 15)
+    up(c)
     def replace(i):
         publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
 
@@ -100,7 +98,7 @@ def replacements_by_rename_and_mail_deliveries_share_transactions(c):
 
 @test(up=False)
 def a_write_on_any_host_gets_the_space_of_a_removal_in_a_series(c):
-    up_at_level(c, 15)
+    up(c)
     os.makedirs(c.mnt(2, "quota", "other"))
     run(PAXFS, "quota", "set", c.mnt(2, "quota"), "--bytes", "3M")
     for number, (k, pause_s) in enumerate([(2, 0), (3, 0), (2, 1.5), (3, 2.5)]):
@@ -149,13 +147,13 @@ def check_df_beside_replacements(c, size, ways):
 
 @test(up=False)
 def df_shows_the_space_of_a_large_file_during_a_series_of_removals(c):
-    up_at_level(c, 15)
+    up(c)
     check_df_beside_replacements(c, 2 << 20, ["unlink", "truncate", "close"])
 
 
 @test(up=False)
 def no_removal_waits_for_a_batch_at_level_14(c):
-    up_at_level(c, 14)
+    up_at_level_14(c)
     check_df_beside_replacements(c, 60 << 10, ["unlink"])
 
 
@@ -300,7 +298,7 @@ def inotify_reports_a_write_without_the_wait(c):
 
 @test(up=False)
 def a_removal_in_a_series_reaches_a_kernel_that_holds_the_file_without_the_wait(c):
-    up_at_level(c, 15)
+    up(c)
     os.mkdir(c.mnt(2, "d"))
     for n in range(6):
         os.mknod(c.mnt(2, "d", str(n)))

@@ -15,7 +15,6 @@ def await_level(c):
 
 
 def up(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     if not c.running():
         await_level(c.up())
     return c
@@ -234,7 +233,6 @@ def a_crashed_host_closes_its_files_when_its_session_ends(c):
 
 @test(up=False)
 def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     transfers.prepare(c)
     await_level(c)
     here, there = watched_dir(c, "inbox")
@@ -264,24 +262,15 @@ def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
 @test(up=False)
 def a_file_that_the_last_release_has_opened_stays_open_after_the_upgrade(c):
     need_resend()
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    previous = releases.released_programs(c, releases.LAST)
-    c.up()
+    previous = releases.up_at_level_14(c, old=2)
     writer = releases.Installation(c, 2, os.path.dirname(previous.paxfs))
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    for k in 1, 3:
-        c.stop(k)
-        c.start(k)
     here, there = watched_dir(c, "inbox")
     with Watch(here) as watch:
         with begin(there + "/part") as file:
             os.rename(there + "/part", there + "/log")
             wait_until(lambda: MODIFY in events_of(watch, "log"), 30, "the rename is raised")
             check(releases.level(c, 1) < 15, "the feature level has risen")
-            writer.install(os.path.dirname(PAXFS))
-            # The holder keeps its environment, in which the last release must not find the switch.
-            write(writer.paxfs + "d", b'#!/bin/sh\nPAXFS_UNFINISHED=1 exec %sd "$@"\n' % PAXFS.encode(), os.O_TRUNC)
-            writer.command(2, "restart")
+            writer.restart(os.path.dirname(PAXFS))
             wait_until(lambda: releases.finish(c, 1, expect=None) and releases.level(c, 1) >= 15, 30, "the rise")
             await_active(c)
             file.write(b"more")

@@ -1,7 +1,7 @@
 """Reads of a file that a program rewrites in place, as `echo LINE >file` does."""
 import collections, concurrent.futures, mmap, os, subprocess
 
-import light_member, outages
+import light_member, outages, releases
 from files import read
 from harness import PAXFS, check, note, now, run, skip, test, wait_until
 from kernels import kernel
@@ -24,8 +24,7 @@ def is_cached(path):
         return cached_pages(f.fileno()) > 0
 
 
-@test()
-def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
+def check_bypass_across_restarts(c):
     need_direct_mappings()
     outages.need_takeover()
     ways = {"once": ":", "empty": "printf more 1<>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
@@ -46,10 +45,20 @@ def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_re
     check_all()
 
 
+@test()
+def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
+    check_bypass_across_restarts(c)
+
+
+@test(up=False)
+def the_same_files_bypass_the_page_cache_at_level_14(c):
+    releases.up_at_level_14(c)
+    check_bypass_across_restarts(c)
+
+
 @test(up=False)
 def stored_marks_reach_a_rebooted_host_and_a_new_light_member(c):
     need_direct_mappings()
-    os.environ["PAXFS_UNFINISHED"] = "1"
     c.up()
     wait_until(lambda: c.status(1)["membership"]["level"] >= 15, 20, "feature level 15")
     for top in c.mnt(1), c.claim(1, "claimed"):

@@ -15,7 +15,6 @@ LEVEL_INCIDENTS = 15
 
 
 def up(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     c.up()
     wait_until(lambda: c.status(1)["membership"]["level"] >= LEVEL_INCIDENTS, 30, "the feature level rises")
 

@@ -21,7 +21,7 @@ TWELFTH = "e2be76a3"    # version 0.12.0
 THIRTEENTH = "114db5c5" # version 0.13.0
 FOURTEENTH = "b361ef29" # version 0.14.1
 LAST = "edefc6f0"       # version 0.14.2, the last release
-LEVEL = 14           # the current feature level
+LEVEL = 15           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
 CACHE_SIZE = 4 * CHUNK # of a light member
@@ -87,6 +87,23 @@ def level(c: harness.Cluster, k: int) -> int:
     return c.status(k)["membership"]["level"]
 
 
+def level_of(version: str) -> int:
+    major, minor = map(int, version.split(".")[:2])
+    return {0: 0, 1: 15}[major] + minor
+
+
+def up_at_level_14(c: harness.Cluster, old: int = 3) -> Programs:
+    """Only node @old runs version 0.14.2, which keeps the feature level from rising. Returns its programs."""
+    previous = released_programs(c, LAST)
+    previous.up()
+    wait_until(lambda: all(level(c, k) == 14 for k in c.numbers()), 20, "feature level 14")
+    for k in c.numbers():
+        if k != old:
+            c.stop(k)
+            c.start(k)
+    return previous
+
+
 def extract(c: harness.Cluster, archive: str) -> None:
     # The stored addresses use port 7600, which another cluster on this machine may be using.
     check(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "cannot create a network namespace")
@@ -130,7 +147,7 @@ class Upgrade:
         if kernel() < (6, 9):
             skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
         self.c, self.version = c, version
-        self.raises_level = int(version.split(".")[1]) < LEVEL
+        self.raises_level = level_of(version) < LEVEL
         self.previous = released_programs(c, commit)
         self.old = os.path.dirname(self.previous.paxfs)
         self.previous.up(has_light)

@@ -1,7 +1,7 @@
 """Claims of single files, in the top directory and in directories that several hosts use (feature level 15)."""
 import errno, fcntl, itertools, os, time
 
-import light_member, outages, transfers
+import light_member, outages, releases, transfers
 from files import as_user, read
 from harness import PAXFS, Failed, check, note, run, test, wait_until
 from inotify import MODIFY, Watch, await_active, notify
@@ -15,7 +15,6 @@ def await_level(c):
 
 
 def up(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     await_level(c.up())
 
 
@@ -172,7 +171,6 @@ def the_writes_to_a_claimed_file_survive_a_takeover_and_the_loss_of_a_light_memb
 
 @test(up=False)
 def a_state_transfer_brings_the_claim_of_a_file(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     victim, other = transfers.prepare(c, 2048 * MIB)
     await_level(c)
     c.stop(victim)
@@ -189,12 +187,7 @@ def a_state_transfer_brings_the_claim_of_a_file(c):
 
 @test(up=False)
 def no_file_is_claimed_until_every_host_supports_it(c):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    c.up()
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    for k in 1, 2:
-        c.stop(k)
-        c.start(k)
+    releases.up_at_level_14(c)
     c.await_ahead(2)
     f, before = Stream(c, 2, "file"), c.status(2)["slot_decided"]
     f.write(200 * 4 * KIB)

@@ -1,6 +1,5 @@
 #include <criterion/criterion.h>
 
-#include <stdlib.h>
 
 #include "base/level.h"
 #include "fs/store/read/writers.h"
@@ -32,7 +31,6 @@ static bool is_listed(uint64_t ino, uint64_t node)
 /* Node 1 wants close events, and node 2 has written the file. */
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 3);
     store_fixture_as(&f, 2);
     store_fixture_as(&f, 3);

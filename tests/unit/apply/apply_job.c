@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 
@@ -21,7 +20,6 @@ static struct job_record record;
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 1);
     store_fixture_raise(&f, LEVEL_TWELFTH);
     struct fs_command one_hourly = {

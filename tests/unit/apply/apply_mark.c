@@ -1,7 +1,6 @@
 #include <criterion/criterion.h>
 
 #include <fcntl.h>
-#include <stdlib.h>
 
 #include "base/level.h"
 #include "fs/mark.h"
@@ -14,7 +13,6 @@ static uint64_t file;
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 1);
     store_fixture_raise(&f, LEVEL_FOURTEENTH);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <linux/fs.h>
 
 #include "base/level.h"
@@ -454,7 +453,6 @@ Test(quota_bar, can_end_in_a_recovered_cluster)
 
 Test(quota_owner, of_the_root_directory_does_not_prevent_an_upgrade)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_deinit(&f);
     store_fixture_init_cluster(&f, 3);
     (void)as(NEW);

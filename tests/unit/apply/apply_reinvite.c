@@ -2,7 +2,6 @@
 #include <criterion/criterion.h>
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/level.h"
@@ -17,7 +16,6 @@ static struct member old;
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 3);
     store_fixture_as(&f, 3);
     store_fixture_as(&f, 2);

@@ -1,7 +1,6 @@
 /* The verdicts of the commands that set a setting or a quota. */
 #include <criterion/criterion.h>
 
-#include <stdlib.h>
 
 #include "base/level.h"
 #include "fs/tree_snapshot.h"
@@ -28,7 +27,6 @@ static const struct {
 Test(apply_setting, the_verdict_tells_whether_the_value_has_changed)
 {
     static struct store_fixture f;
-    setenv("PAXFS_UNFINISHED", "1", 1);
     for (uint32_t level = LEVEL_CONDITIONS - 1; level <= LEVEL_CONDITIONS; level++) {
         store_fixture_init_cluster(&f, 1);
         store_fixture_raise(&f, level);

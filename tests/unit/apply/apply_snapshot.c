@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -32,7 +31,6 @@ static void setup_at(uint32_t level)
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     setup_at(LEVEL_SIXTH);
 }
 

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <linux/fs.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -574,7 +573,6 @@ Test(claims, end_with_an_expired_session_at_level_4)
 /* Host 1 has claimed only `file`. */
 static void setup_file(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     setup();
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
     store_fixture_raise(&f, LEVEL_FILE_CLAIMS - 1);

@@ -2,7 +2,6 @@
 
 #include <criterion/criterion.h>
 
-#include <stdlib.h>
 
 #include "base/level.h"
 #include "fs/store/claims.h"
@@ -115,7 +114,6 @@ Test(dependencies, name_the_directory_that_a_walk_has_reached)
 
 Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
     store_fixture_raise(&f, LEVEL_FILE_CLAIMS);
     cr_assert_eq(op_claim(&f, file).error, 0);
@@ -144,7 +142,6 @@ Test(dependencies, a_rename_counts_for_its_target_only_from_level_15_on)
     c.new_parent = other;
     c.new_name = "g";
     c.new_name_size = 1;
-    setenv("PAXFS_UNFINISHED", "1", 1);
     for (uint32_t level = LEVEL_FILE_CLAIMS - 1; level <= LEVEL_FILE_CLAIMS; level++) {
         cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
         store_fixture_raise(&f, level);
