@@ -5,9 +5,13 @@ has the file reports.json, with the output of those programs."""
 import contextlib, fcntl, json, os, random, signal, sys, time
 
 import harness, light_member, outages, trees
-from archives import BARS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, OVERDUE_HOURS, PLACE, PORT, report
+from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, FILE_CLAIMS_LEVEL, INCIDENTS_LEVEL, JOBS_LEVEL,
+                      LIGHT_LEVEL, MARKS_LEVEL, OVERDUE_HOURS, PLACE, PORT, report)
 from docker_client import PODMAN_ID, Plugin
 from harness import PAXFS, PAXFSD, check, run, wait_until
+from inotify import CLOSE_WRITE, Watch
+from joining import join
+from late_requests import run_late
 from light_member import CHUNK, LIGHT
 from outages import paxfs
 from services import Services
@@ -166,6 +170,63 @@ def back_up(c: harness.Cluster, level: int) -> None:
         paxfs(c, 1, "backup", "run", good)
 
 
+# ---- marks, file claims and closes
+
+def mark_files(c: harness.Cluster) -> None:
+    os.mkdir(c.mnt(1, "marks"))
+    run("sh", "-ec", "for f in once log shrunk; do echo first >$f; done; echo more >>log; echo new >shrunk",
+        cwd=c.mnt(1, "marks"))
+
+
+def claim_file(c: harness.Cluster, k: int, name: str) -> None:
+    """The file is in the root directory, which no host claims."""
+    def uses_write_behind() -> bool:
+        before = c.changes_made(k)
+        for _ in range(20):
+            f.write(content(10))
+        return c.changes_made(k) >= before + 20
+    with open(c.mnt(k, name), "ab", 0) as f:
+        wait_until(uses_write_behind, 30, "n%d claims the file %s" % (k, name))
+
+
+def hold_written(path: str) -> None:
+    os.write(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_SYNC), b"half")
+
+
+def write_watched_files(c: harness.Cluster, services: Services) -> None:
+    """n2 wants close events. The light member keeps one of its files open."""
+    paxfs(c, 2, "notify", "on")
+    os.mkdir(c.mnt(2, "watched"))
+    with Watch(c.mnt(2, "watched")) as watch:
+        services.new("writer.service").process().call(hold_written, c.mnt(LIGHT, "watched/open"))
+        for name in "closed", "truncated":
+            trees.write(c.mnt(LIGHT, "watched", name), content(100))
+            watch.expect((CLOSE_WRITE, name))
+    os.truncate(c.mnt(LIGHT, "watched/truncated"), 10)
+
+
+# ---- conditional commands and incidents
+
+def use_conditions(c: harness.Cluster) -> str:
+    """Returns the token of an unfinished replacement."""
+    paxfs(c, 1, "snapshot", "create", "spared")
+    run_late(c, "snapshot delete spared", b"snapshot_change",
+             lambda: [paxfs(c, 2, "snapshot", verb, "spared") for verb in ("delete", "create")])
+    for k, name in (7, "removed"), (8, "replaced"):
+        join(c, os.path.join(c.dir, name), k, report(c, 1, "member add %s --learner" % name)["token"])
+    for line in "remove removed", "add cancelled --learner", "remove cancelled":
+        paxfs(c, 1, "member", *line.split())
+    return report(c, 1, "member replace replaced replaced")["token"]
+
+
+def cause_incidents(c: harness.Cluster) -> None:
+    """n1 has two unplanned exits, of which the first is acknowledged."""
+    for _ in range(2):
+        paxfs(c, 1, "incidents", "acknowledge")
+        c.kill(1)
+        c.start(1)
+
+
 # ---- the light member
 
 def write_chunks(c: harness.Cluster, name: str) -> None:
@@ -205,6 +266,9 @@ def store_records(level: int, out: str) -> None:
     all records are in their checkpoints."""
     with cluster() as c, Services() as services:
         c.up()
+        reports = {}
+        if level >= INCIDENTS_LEVEL:
+            cause_incidents(c)
         if level >= LIGHT_LEVEL:
             light_member.add(c, cache_size=3 * CHUNK)
         paxfs(c, 1, "config", "set", "lock-timeout", 3)
@@ -231,11 +295,19 @@ def store_records(level: int, out: str) -> None:
             paxfs(c, 1, "config", "set", "stale-access", "all")
         with restore(c, 1, "interrupted"):
             pass
+        if level >= CONDITIONS_LEVEL:
+            reports["replacement token"] = use_conditions(c)
+        if level >= MARKS_LEVEL:
+            mark_files(c)
+        if level >= FILE_CLAIMS_LEVEL:
+            claim_file(c, 1, "claimed")
         back_up(c, level)
+        if level >= CLOSES_LEVEL:
+            write_watched_files(c, services)
         if level >= LIGHT_LEVEL:
             crash_light_member(c)
         take_locks(c, services)
-        reports = {"token": light_member.invite(c, 9, "--light" if level >= LIGHT_LEVEL else "--learner")}
+        reports["token"] = light_member.invite(c, 9, "--light" if level >= LIGHT_LEVEL else "--learner")
         with restore(c, 2, "running"):
             paxfs(c, 1, "backup", os.path.join(c.dir, "backups/whole.pax"))
             reports["manifest"] = run(sys.executable, os.path.join(HERE, "manifest.py"), c.mnt(1)).output

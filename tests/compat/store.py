@@ -7,7 +7,8 @@ unsent changes. Versions that have them also store snapshots, quotas and backups
 that the same version shows after opening this data.
 
 From version 0.11.0 on, records.py also writes records/COMMIT.tar.zst and arbiter/COMMIT.tar.zst."""
-import fcntl, glob, os, random, signal, socket, subprocess, sys, tempfile, time
+import contextlib, fcntl, functools, glob, os, random, signal, socket, subprocess, sys, tempfile, time
+from collections.abc import Callable
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CHECKPOINT_S = 7
@@ -83,7 +84,7 @@ def use_later_features(paxfs: str, place: str, level: int) -> None:
             manifest.write(run(sys.executable, os.path.join(HERE, "manifest.py"), "--copy", temp + "/tree"))
 
 
-def store(paxfs: str, place: str, level: int, out: str) -> None:
+def store(paxfs: str, place: str, level: int, out: str, claim_file: Callable[[int, str], None]) -> None:
     def dev(*verb: str) -> None:
         run(paxfs, "dev", *verb, "--dir", place)
 
@@ -98,15 +99,25 @@ def store(paxfs: str, place: str, level: int, out: str) -> None:
     for name, pause in ("checkpointed", CHECKPOINT_S), ("logged", 0):
         for node in "n1", "n2", "n3":
             work(os.path.join(place, node, "mnt", name + "-" + node))
+            if level >= 15:
+                claim_file(int(node[1]), "%s-%s.file" % (name, node))
         time.sleep(pause)
+    claimed_path = os.path.join(place, "n3/mnt/logged-n3.file")
+    claimed = open(claimed_path, "r+b") if level >= 15 else None
     for node in "n1", "n2":
         os.kill(pid(node), signal.SIGSTOP)
     # From version 0.4.0 on, the call waits for a majority, and fails when the daemon stops.
-    writer = subprocess.Popen(["sh", "-c", "echo in no log of a majority >saved"], stderr=subprocess.DEVNULL,
-                              cwd=os.path.join(place, "n3/mnt/logged-n3/d5"))
+    writers = [subprocess.Popen(["sh", "-c", "echo in no log of a majority >saved"], stderr=subprocess.DEVNULL,
+                                cwd=os.path.join(place, "n3/mnt/logged-n3/d5"))]
+    if claimed:
+        writers.append(subprocess.Popen(["sh", "-c", "printf saved"], stdout=claimed, stderr=subprocess.DEVNULL))
     time.sleep(0.2)
     dev("stop", "n3")
-    writer.wait()
+    for writer in writers:
+        writer.wait()
+    if claimed:
+        with contextlib.suppress(OSError): # its mount has ended
+            claimed.close()
     for node in "n1", "n2":
         dev("kill", node)
     with open(os.path.join(place, "n3/paxfsd.log")) as f:
@@ -115,6 +126,10 @@ def store(paxfs: str, place: str, level: int, out: str) -> None:
     run("tar", "-I", "zstd -19 --long", "--hole-detection=raw", "-cSf", out + ".tar.zst", "-C", place,
         "--exclude", "*.sock", "dev", "backups", "n1/state", "n2/state", "n3/state")
     dev("up", "3")
+    if claimed:
+        with open(claimed_path, "rb") as f:
+            if f.read(5) != b"saved":
+                sys.exit("store: n3 has not saved the write to its claimed file")
     with open(out + ".manifest", "w") as f:
         f.write(run(sys.executable, os.path.join(HERE, "manifest.py"), os.path.join(place, "n3/mnt")))
 
@@ -151,7 +166,7 @@ def main() -> None:
 
     level = releases.level_of(run(records.PAXFS, "--version").split()[1])
     with records.cluster() as c:
-        store(records.PAXFS, c.dir, level, os.path.join(HERE, commit))
+        store(records.PAXFS, c.dir, level, os.path.join(HERE, commit), functools.partial(records.claim_file, c))
     if level >= 11:
         records.store_records(level, os.path.join(HERE, "records", commit + ".tar.zst"))
         records.store_arbiter(os.path.join(HERE, "arbiter", commit + ".tar.zst"))

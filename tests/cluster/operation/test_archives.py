@@ -2,21 +2,27 @@
 
 The clocks of the daemons are set back to the time of the archive, so that its age has no effect."""
 import errno, json, os, re, struct, sys, time
+from unittest import mock
 
 import harness, light_member, outages, trees
-from archives import BARS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, OVERDUE_HOURS, PLACE, PORT, report
+from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, INCIDENTS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, MARKS_LEVEL,
+                      OVERDUE_HOURS, PLACE, PORT, report)
 from backups import Restored
 from clocks import HOUR
 from harness import PAXFS, check, compile_preload, run, test, wait_until
+from inotify import CLOSE_WRITE, Watch
+from joining import join
+from kernels import kernel
 from light_member import CHUNK, LIGHT
 from outages import paxfs
-from releases import (COMPAT, ELEVENTH, FOURTEENTH, LAST, THIRTEENTH, TWELFTH, check_no_quarantine, extract, finish,
-                      level)
+from page_cache import is_cached
+from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, THIRTEENTH, TWELFTH, check_no_quarantine,
+                      extract, finish, level)
 from state_copies import life
 from volumes import Service, data, files, write
 
 # The release of each feature level. Version 0.11.0 also contains feature level 10.
-RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH}
+RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH, 15: FIFTEENTH}
 
 
 def archive_name(kind: str, old_level: int, commit: str = "") -> str:
@@ -152,6 +158,13 @@ def check_host_settings(a: Archive) -> None:
                [status["http"], status["reads"], status["fencing"]["lock_fence"]], "settings in effect on n2")
 
 
+def check_incidents(a: Archive, status: dict) -> None:
+    """The crash that ended the archived cluster is a further incident of n1."""
+    old, new = (next(h for h in s["incidents"]["hosts"] if h["member"] == "n1") for s in (a.status, status))
+    check_same({"unplanned_exits": 1, "total": 2}, old, "archived incidents")
+    check_same(old | {"unplanned_exits": 2, "total": 3}, new, "incidents", "last_time_s", "text", "what_to_do")
+
+
 # ---- the replicated records
 
 def check_jobs(a: Archive, status: dict) -> None:
@@ -169,6 +182,19 @@ def check_checkpoint(a: Archive) -> None:
     check_same(pick([a.status["membership"]], "version", "level"), [status["membership"]], "membership")
     check_jobs(a, status)
     a.check_report(1, "locks", "since_s")
+    if a.level >= INCIDENTS_LEVEL:
+        check_incidents(a, status)
+
+
+def check_marks(a: Archive, mount: str, wanted: tuple[str, ...] = ("log", "shrunk")) -> None:
+    """From Linux 6.6 on, a marked file bypasses the page cache."""
+    if a.level >= MARKS_LEVEL and kernel() >= (6, 6):
+        marked = tuple(name for name in ("log", "once", "shrunk") if not is_cached(os.path.join(mount, "marks", name)))
+        check_same(wanted, marked, "the marked files in " + mount)
+
+
+def replacements(status: dict) -> list[str]:
+    return [r["member"] for r in status["reasons"] if r["code"] == "replacement_unfinished"]
 
 
 def check_reports(a: Archive, k: int) -> None:
@@ -183,6 +209,10 @@ def check_reports(a: Archive, k: int) -> None:
     for command in "volume list", "volume list --snapshots", "volume list --removed", "volume retention":
         a.check_report(k, command, "path")
     a.check_files(k)
+    check_marks(a, a.c.mnt(k))
+    if a.level >= CONDITIONS_LEVEL:
+        check_same(["replaced"], replacements(status), "unfinished replacements")
+        check(os.path.isdir(a.c.mnt(k, ".paxfs/snapshots/spared")), "a late deletion has removed the newer snapshot")
 
 
 def snapshots_in_use(c: harness.Cluster) -> set[str]:
@@ -244,6 +274,38 @@ def check_invitation(a: Archive) -> None:
     a.c.member(1, "remove", "n9")
 
 
+def check_replacement_is_finished(a: Archive) -> None:
+    join(a.c, os.path.join(a.c.dir, "replaced"), 8, a.reports["replacement token"])
+    wait_until(lambda: a.c.role("replaced", 1) == "learner" and not replacements(a.c.status(1)), 10,
+               "the replacement is finished")
+    a.c.member(1, "remove", "replaced")
+
+
+def check_removed_names(a: Archive) -> None:
+    """`member remove` refuses a host name, unless a removed member had that name."""
+    c = a.c
+    for name, code in ("removed", 0), ("other", 1):
+        c.stop(3)
+        run("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', name, PAXFS, "dev", "start", "n3",
+            "--dir", c.dir, env=c.environment())
+        wait_until(lambda: name in [m["host_name"] for m in c.status(1)["members"]], 20, "the host name is known")
+        c.member(1, "remove", name, expect=code)
+
+
+def watch_closes(a: Archive) -> Watch:
+    wait_until(lambda: report(a.c, 2, "notify")["active"], 20, "n2 raises events")
+    return Watch(a.c.mnt(2, "watched"))
+
+
+def check_closes(a: Archive, watch: Watch) -> None:
+    """The light member has returned without the file that it was writing."""
+    with watch:
+        events = watch.expect((CLOSE_WRITE, "open"))
+        trees.write(a.c.mnt(LIGHT, "watched/later"), b"1")
+        events += watch.expect((CLOSE_WRITE, "later"))
+    check_same({"open", "later"}, {name for mask, name in events if mask == CLOSE_WRITE}, "the closed files")
+
+
 # ---- backups
 
 def check_backup_directory(a: Archive) -> None:
@@ -267,10 +329,12 @@ def check_backup_directory(a: Archive) -> None:
 
 
 def check_whole_backup(a: Archive) -> None:
-    restored = Restored(a.c, os.path.join(a.c.dir, "backups/whole.pax")).mount()
+    with mock.patch.dict(os.environ, a.c.environment()): # marks expire
+        restored = Restored(a.c, os.path.join(a.c.dir, "backups/whole.pax")).mount()
     try:
         check(files(restored.mnt + "/second") == files(a.c.mnt(1, "second")), "the backup has wrong files")
         check_stale_view_is_open(restored.mnt)
+        check_marks(a, restored.mnt)
         status = json.loads(run(PAXFS, "status", "--json", "--state", restored.state, expect=None).output)
         check_same(a.status.get("jobs", {}).get("restores", []), status["jobs"]["restores"], "restores", "running")
     finally:
@@ -304,6 +368,7 @@ def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     check_checkpoint(a)
     check_copy_is_refused(a)
     a.join(2)
+    watch = watch_closes(a) if old_level >= CLOSES_LEVEL else None
     c.start(1)
     check_host_settings(a)
     check_snapshots(a)
@@ -314,6 +379,8 @@ def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     check_reports(a, 3)
     if old_level >= LIGHT_LEVEL:
         check_light_member(a)
+    if watch:
+        check_closes(a, watch)
     check_no_store_was_replaced(c)
 
     finish(c, 1)
@@ -326,7 +393,11 @@ def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     check_whole_backup(a)
     check_restores_are_completed(a)
     check_invitation(a)
+    if old_level >= CONDITIONS_LEVEL:
+        check_replacement_is_finished(a)
+        check_removed_names(a)
     check_backup_directory(a)
+    check_marks(a, c.mnt(1), ("shrunk",)) # the clocks have advanced by four days
     check_no_store_was_replaced(c)
 
 
@@ -396,6 +467,16 @@ def data_stored_by_version_0_14_2_keeps_the_meaning_of_its_records(c: harness.Cl
 @test(up=False)
 def data_stored_by_version_0_14_2_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
     open_arbiter(c, 14, LAST)
+
+
+@test(up=False)
+def data_stored_by_version_1_0_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 15)
+
+
+@test(up=False)
+def data_stored_by_version_1_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 15)
 
 
 @test(nodes=1, up=False)

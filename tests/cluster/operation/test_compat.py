@@ -9,8 +9,8 @@ import harness, light_member, memory, outages, seeds
 from changes import Changes
 from harness import check, note, run, test, wait_until
 from light_member import CHUNK, LIGHT
-from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LEVEL, NINTH, PREVIOUS, RELEASED,
-                      SECOND, SEVENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade, await_write_behind,
+from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTEENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LEVEL, NINTH, PREVIOUS,
+                      RELEASED, SECOND, SEVENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade, await_write_behind,
                       check_no_quarantine, extract, finish, level, next_programs, released_programs)
 from reports import ask
 from unconfirmed import ATTEMPTS, fsync, is_soon
@@ -127,6 +127,12 @@ def data_stored_by_version_0_14_opens_intact(c: harness.Cluster) -> None:
 @test(up=False, alone=False)
 def data_stored_by_version_0_14_2_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, LAST)
+    check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_1_0_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, FIFTEENTH)
     check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 

@@ -1,9 +1,10 @@
 """Administrative commands carry their conditions (feature level 15), and take no host name for a member."""
-import concurrent.futures, json, os, select, socket
+import json, os
 
 from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
 from joining import join
+from late_requests import run_late
 from snapshots import snapshot_names
 
 UNFINISHED = "replacement_unfinished"
@@ -16,38 +17,6 @@ def up(c):
 
 def paxfs(c, k, line, **options):
     return run(PAXFS, *line.split(), "--state", c.state(k), **options).output
-
-
-def run_late(c, line, marker, meanwhile):
-    """Runs @line on n1, and delays its request that contains @marker until @meanwhile has returned."""
-    path, moved, delayed = c.state(1, "admin.sock"), c.state(1, "moved.sock"), []
-
-    def relay(client):
-        with client, socket.socket(socket.AF_UNIX) as daemon:
-            daemon.connect(moved)
-            while True:
-                source = select.select([client, daemon], [], [])[0][0]
-                data = source.recv(1 << 16)
-                if not data:
-                    return
-                if source is client and marker in data and not delayed:
-                    delayed.append(meanwhile())
-                (daemon if source is client else client).sendall(data)
-
-    os.rename(path, moved)
-    try:
-        with concurrent.futures.ThreadPoolExecutor() as pool, socket.socket(socket.AF_UNIX) as listener:
-            listener.bind(path)
-            listener.listen()
-            command = pool.submit(paxfs, c, 1, line)
-            while not command.done():
-                if select.select([listener], [], [], 0.01)[0]:
-                    relay(listener.accept()[0])
-    finally:
-        os.rename(moved, path)
-    output = command.result()
-    check(delayed, "%s: no request was delayed" % line)
-    return delayed[0], output
 
 
 def unfinished(c, k):

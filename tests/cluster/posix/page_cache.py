@@ -1,7 +1,7 @@
 """Files in the kernel's page cache."""
-import ctypes
+import ctypes, os
 
-from harness import skip
+from harness import check, skip
 
 
 def write(path, data):
@@ -15,3 +15,11 @@ def cached_pages(fd, size=0):
     if ctypes.CDLL(None).syscall(451, fd, span, counts, 0) < 0:
         skip("cachestat needs Linux 6.5")
     return counts[0]
+
+
+def is_cached(path):
+    """Whether a read through a new descriptor fills the page cache."""
+    with open(path, "rb", 0) as f:
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        check(f.read(), "%s is empty" % path)
+        return cached_pages(f.fileno()) > 0

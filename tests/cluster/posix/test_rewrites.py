@@ -5,7 +5,7 @@ import light_member, outages, releases
 from files import read
 from harness import PAXFS, check, note, now, run, skip, test, wait_until
 from kernels import kernel
-from page_cache import cached_pages, write
+from page_cache import is_cached, write
 
 LINES = [b"short\n", b"a much longer line than that\n", b"a middle one\n"]
 WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'
@@ -14,14 +14,6 @@ WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'
 def need_direct_mappings():
     if kernel() < (6, 6):
         skip("before Linux 6.6, read-only descriptors always use the page cache")
-
-
-def is_cached(path):
-    """Whether a read through a new descriptor fills the page cache."""
-    with open(path, "rb", 0) as f:
-        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        check(f.read(), "%s is empty" % path)
-        return cached_pages(f.fileno()) > 0
 
 
 def check_bypass_across_restarts(c):

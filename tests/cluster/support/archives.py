@@ -6,6 +6,7 @@ from harness import PAXFS, run
 PLACE = "/run/cluster" # of every archived cluster; jobs and backup directories store absolute paths
 PORT = 7600
 JOBS_LEVEL, BARS_LEVEL, LIGHT_LEVEL = 12, 13, 14
+MARKS_LEVEL = FILE_CLAIMS_LEVEL = CONDITIONS_LEVEL = CLOSES_LEVEL = INCIDENTS_LEVEL = 15
 OVERDUE_HOURS = 100    # of the backup directory `good`
 
 

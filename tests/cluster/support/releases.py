@@ -21,6 +21,7 @@ TWELFTH = "e2be76a3"    # version 0.12.0
 THIRTEENTH = "114db5c5" # version 0.13.0
 FOURTEENTH = "b361ef29" # version 0.14.1
 LAST = "edefc6f0"       # version 0.14.2, the last release
+FIFTEENTH = "LEVEL15C"  # version 1.0.0
 LEVEL = 15           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
