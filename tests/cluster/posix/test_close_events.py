@@ -232,6 +232,25 @@ def a_crashed_host_closes_its_files_when_its_session_ends(c):
 
 
 @test(up=False)
+def a_writer_that_returns_after_its_session_has_ended_closes_again_or_gets_an_error(c):
+    here, there = watched_dir(up(c), "inbox")
+    with Watch(here) as watch, begin(there + "/kept") as kept, begin(there + "/taken") as taken:
+        settle(c)
+        with outages.cut(c, 2):
+            outages.paxfs(c, 1, "config", "set", "lock-timeout", 3)
+            check_finished(c, watch, "kept", "taken", writer=3)
+            outages.paxfs(c, 1, "config", "set", "lock-timeout", 600)
+            os.unlink(here + "/taken")
+            settle(c, 3)
+        kept.write(b"rest")
+        check_unfinished(c, watch, "kept")
+        kept.close()
+        check_finished(c, watch, "kept")
+        check(read(here + "/kept") == b"halfrest", "the data is incomplete")
+        wait_until(lambda: errno_of(taken.write, b"rest") == errno.ESTALE, 20, "the consumed file is stale")
+
+
+@test(up=False)
 def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
     transfers.prepare(c)
     await_level(c)

@@ -65,6 +65,22 @@ Test(apply_close, a_report_that_a_write_has_overtaken_has_no_effect)
     cr_expect_not(is_listed(file, 2));
 }
 
+Test(apply_close, the_record_of_a_freed_file_is_removed_even_without_an_audience)
+{
+    made(op_unlink(&f, FS_ROOT_INO, "file"));
+    for (uint64_t node = 1; node <= 3; node++) {
+        store_fixture_as(&f, node);
+        report(0, 0);
+        op_forget(&f, file);
+    }
+    cr_expect_not(is_listed(WRITERS_AUDIENCE, 1));
+    cr_expect(is_listed(file, 2));
+    cr_expect(store_fixture_is_sound(&f));
+    store_fixture_as(&f, 2);
+    report(0, 0);
+    cr_expect_not(is_listed(file, 2));
+}
+
 Test(apply_close, a_host_keeps_its_files_open_when_it_rejoins)
 {
     const struct fs_command rejoin = {.op = FS_RETURN,
