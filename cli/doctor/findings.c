@@ -44,8 +44,8 @@ void findings_print(FILE *out, const struct findings *f)
         notes += at->is_note;
     }
     if (f->worst == FINDING_OK && notes > 0)
-        fprintf(out, "all checks passed, but see the note%s above\n", notes == 1 ? "" : "s");
-    else if (f->worst == FINDING_OK)
+        fprintf(out, "see the note%s above; apart from that:\n", notes == 1 ? "" : "s");
+    if (f->worst == FINDING_OK)
         fputs("all checks passed\n", out);
     else
         fprintf(out, "warnings: %u, failures: %u\n", counts[FINDING_WARN], counts[FINDING_FAIL]);

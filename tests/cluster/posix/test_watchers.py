@@ -1,4 +1,4 @@
-"""The list of watchers in docs/POSIX.md: real programs on node 1 notice the changes of node 2.
+"""The list of watchers in docs/reference/inotify.md: real programs on node 1 notice the changes of node 2.
 
 With PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the limits of the programs themselves."""
 import contextlib, itertools, os, time

@@ -177,7 +177,7 @@ def doctor_has_a_note_while_no_alert_can_leave_the_host(c):
         result = host.run(change + " && paxfs doctor --state /srv/state", expect=None)
         check(re.search("^%s +alerts .*%s" % (mark, text), result.output, re.M), result)
         if mark == "note" and result.code == 0: # the machine can cause a warning
-            check("all checks passed, but see the note" in result.output, result)
+            check("above; apart from that:\nall checks passed\n" in result.output, result)
 
     with Network(c, 1) as network:
         host, = network.hosts
