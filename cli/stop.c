@@ -40,6 +40,20 @@ static const char stop_usage[] =
     "other hosts do not have to wait for a failover. If the daemon is starting, the command first\n"
     "waits up to 15 s for it. If the daemon has died, the command removes its mount.\n";
 
+static void warn_of_closed_port(const msgpack_object *status)
+{
+    char own[MEMBER_NAME_MAX + 1], member[MEMBER_NAME_MAX + 1], code[32];
+    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
+    admin_get_text(admin_get(status, "node"), "name", own, sizeof own, "");
+    for (uint32_t i = 0; i < reasons->size; i++) {
+        admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
+        admin_get_text(&reasons->ptr[i], "member", member, sizeof member, "");
+        if (strcmp(code, "port_closed") == 0 && strcmp(member, own) == 0)
+            puts("warning: no member can connect to this host's advertised address, so it cannot "
+                 "rejoin until you open that port");
+    }
+}
+
 static void warn_if_needed(const char *state_dir)
 {
     struct admin_response status;
@@ -51,6 +65,7 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
+    warn_of_closed_port(&status.result);
     admin_response_deinit(&status);
 }
 

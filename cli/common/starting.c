@@ -149,6 +149,18 @@ static void wait_while(const char *state_dir, const char *code, uint64_t limit_m
     }
 }
 
+/* The status reports a closed port only after this command has ended. */
+static void mention_advertised_port(const char *state_dir)
+{
+    struct config config;
+    if (config_load(state_dir, &config, NULL, 0) == 0 && config.local[0] &&
+        asking_lacks_quorum(state_dir))
+        advice_print(stdout,
+                     "if the other hosts are running, check that the advertised port %s is open "
+                     "and forwarded to %s; see: %s",
+                     config.listen, config.local, COMMAND("status"));
+}
+
 int starting_report(const char *verb, const char *state_dir)
 {
     struct admin_response status;
@@ -166,6 +178,8 @@ int starting_report(const char *verb, const char *state_dir)
         return -EADDRNOTAVAIL;
     if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
         (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+    else if (!is_impaired)
+        mention_advertised_port(state_dir);
     wait_while(state_dir, "second_cluster", OLD_HOST_STOPS_MS);
     if (asking_report_exclusion(state_dir))
         return -EPERM;

@@ -48,6 +48,18 @@ def a_closed_advertised_port_is_reported_and_can_stop_refuses(c):
 
 
 @test(nodes=1, up=False, verify=False, limit=240)
+def stop_and_start_mention_a_closed_port_of_their_own_host(c):
+    with cluster(c) as (first, _, third):
+        close_port(third)
+        wait_until(lambda: closed(first) == closed(third) == ["n3"], 90, "the port is reported")
+        output = first.run("paxfs stop").output
+        check("advertised" not in output, output)
+        for verb, message in ("stop", "until you open that port"), ("start", "192.0.2.3:7600"):
+            output = third.run("paxfs " + verb).output
+            check(message in output, output)
+
+
+@test(nodes=1, up=False, verify=False, limit=240)
 def a_host_that_could_rejoin_is_not_reported_for_its_port(c):
     def check_silence(hosts):
         """For longer than a closed port takes to be reported."""
