@@ -169,6 +169,20 @@ def the_check_reports_each_increase_of_incidents_once():
 
 
 @test(needs=nothing)
+def the_check_names_a_wrong_command_before_the_first_problem():
+    with new_host() as host:
+        host.set("", 0)
+        for name in "missing", "status", "test", "./missing", "./hostname", "./bin":
+            host.expect(QUIET, command=[name])
+            assert "the command '%s'" % name in host.output, host.output
+        host.expect(QUIET, command=["bin/cat", "--test"])
+        assert "write it before the command" in host.output, host.output
+        for command in ["cat"], ["bin/cat", "--test"]:
+            host.expect(QUIET, command=command, INVOCATION_ID="1")
+            assert not host.output, host.output
+
+
+@test(needs=nothing)
 def the_check_lets_no_trial_suppress_a_report():
     with new_host() as host:
         host.set(N2)
