@@ -156,7 +156,7 @@ static int resolve(const struct arguments *a, const char *state_dir, struct chan
     bool is_host = false;
     if (!may_repeat_removal(c, state_dir, a->operands[0]))
         is_host = host_name_refuse(&response.result, a->operands[0]);
-    else if (!a->json)
+    if (!is_host && !a->json)
         host_name_mention(&response.result, a->operands[0]);
     admin_response_deinit(&response);
     if (is_host)

@@ -25,6 +25,15 @@ static bool is_same_host(const char *a, const char *b)
            (a[size] == b[size] || a[size] == '.' || b[size] == '.');
 }
 
+/* @name may lack the port, and the brackets of IPv6. */
+static bool is_same_address(const char *address, const char *name)
+{
+    const char *port = strrchr(address, ':');
+    return port && (strcasecmp(address, name) == 0 ||
+                    strcasecmp(address, FORMATTED("%s%s", name, port)) == 0 ||
+                    strcasecmp(address, FORMATTED("[%s]%s", name, port)) == 0);
+}
+
 static bool print_members(const msgpack_object *status, const char *name, bool is_error)
 {
     const msgpack_object_array *members = admin_get_array(status, "members");
@@ -33,14 +42,22 @@ static bool print_members(const msgpack_object *status, const char *name, bool i
         has_name(admin_get_array(admin_get(status, "membership"), "invited"), name))
         return false;
     for (uint32_t i = 0; i < members->size; i++) {
-        char host[HOST_NAME_TEXT_MAX + 1], member[MEMBER_NAME_MAX + 1];
+        char host[HOST_NAME_TEXT_MAX + 1], member[MEMBER_NAME_MAX + 1], address[ADDRESS_MAX + 1];
         admin_get_text(&members->ptr[i], "host_name", host, sizeof host, "");
         admin_get_text(&members->ptr[i], "name", member, sizeof member, "");
-        if (!is_same_host(host, name))
+        admin_get_text(&members->ptr[i], "address", address, sizeof address, "");
+        const char *relation;
+        if (is_same_host(host, name))
+            relation = "the host of";
+        else if (!is_error && is_same_address(address, name))
+            relation = "the address of";
+        else if (!is_error && strcasecmp(member, name) == 0)
+            relation = "differs only in case from";
+        else
             continue;
-        const char *text = FORMATTED(
-            "%s is not a member, but the host of the member %s; if you mean that member, write %s",
-            name, member, member);
+        const char *text =
+            FORMATTED("%s is not a member, but %s the member %s; if you mean that member, write %s",
+                      name, relation, member, member);
         if (is_error)
             complain("%s", text);
         else

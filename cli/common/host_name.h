@@ -10,7 +10,8 @@
 /* Returns true, after printing an error that names the member, if @status shows @name as a host but
  * not as a member or an invitation. */
 bool host_name_refuse(const msgpack_object *status, const char *name);
-/* Prints the same text on stdout, for a command that may be repeating the removal of @name. */
+/* Prints such a text on stdout, for a command that continues. It also recognizes a member's
+ * address, and its name in another case. */
 void host_name_mention(const msgpack_object *status, const char *name);
 /* Prints the same error, if it applies, after a command has failed to find the member @name. */
 void host_name_explain(const char *state_dir, const char *name);

@@ -4,6 +4,7 @@
 
 #include "base/exit_codes.h"
 #include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "base/text/units.h"
 #include "cli/common/locate.h"
 #include "cli/common/print.h"
@@ -57,8 +58,12 @@ int snapshot_list(int argc, char **argv)
                                        {"json", .flag = &as_json},
                                        {"help", 'h', .print = snapshot_usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
-    if (argc - optind > (state ? 0 : 1)) /* a path selects the filesystem itself */
+    if (argc - optind > (state ? 0 : 1)) {
+        complain("snapshot list: %s",
+                 state ? "PATH selects the filesystem itself; omit either PATH or --state"
+                       : "too many arguments; give at most one PATH");
         usage_refuse(snapshot_usage, EXIT_FAILED);
+    }
     int rc = optind < argc ? versions_list(argv[optind], as_json) : list_snapshots(state, as_json);
     return rc < 0 || print_finish("snapshot list") < 0 ? EXIT_FAILED : EXIT_FINE;
 }

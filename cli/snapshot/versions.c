@@ -189,15 +189,29 @@ static int print_as_json(const struct versions *v, const char *path)
     return print_packed(stdout, &b, print_json);
 }
 
+static void print_absence(const struct place *p, const char *given)
+{
+    struct stat st;
+    const char *root =
+        FORMATTED("%.*s/.paxfs/" TREE_SNAPSHOT_DIR "/%s", (int)p->mount_size, p->path, given);
+    printf("no snapshot contains %s\n", ESCAPED(p->path));
+    if (tree_snapshot_is_name(given, strlen(given)) && lstat(root, &st) == 0)
+        printf("%s is a snapshot; its files are in %s\n", given, ESCAPED(root));
+}
+
 int versions_list(const char *path, bool as_json)
 {
     struct place p;
     if (place_find(path, &p) < 0)
         return -1;
     if (!p.mount_size) {
-        complain("%s is not below a paxfs mount point; give a file's path in the mount, or select "
-                 "a filesystem with --state",
+        complain("%s is not below a paxfs mount point; give a file's path in the mount, or omit "
+                 "the path to list the snapshots",
                  path);
+        if (tree_snapshot_is_name(path, strlen(path)))
+            complain("if %s is a snapshot, its files are in .paxfs/" TREE_SNAPSHOT_DIR
+                     "/%s below the mount point",
+                     path, path);
         return -1;
     }
     if (strncmp(p.path + p.mount_size, "/.paxfs/", strlen("/.paxfs/")) == 0) {
@@ -220,7 +234,7 @@ int versions_list(const char *path, bool as_json)
     else if (v->count > 0)
         print_table(v);
     else
-        printf("no snapshot contains %s\n", ESCAPED(p.path));
+        print_absence(&p, path);
     if (rc < 0)
         complain("snapshot list: out of memory; try again");
     return rc < 0 || v->error ? -1 : 0;
@@ -248,4 +262,6 @@ void versions_suggest(const struct place *p)
         complain("snapshots with a version of that path, newest first: %s%s; see paxfs snapshot "
                  "list %s",
                  names, count > SUGGESTIONS_MAX ? ", ..." : "", SHELL_WORD(p->path));
+    else if (!v->error && !v->has_met_link)
+        complain("no snapshot contains %s; check the path, or look in a backup", p->path);
 }

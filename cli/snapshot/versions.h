@@ -14,7 +14,7 @@
 int versions_list(const char *path, bool as_json);
 /* Returns true if @snapshot does not exist, or is known not to contain @p. */
 bool versions_is_missing(const struct place *p, const char *snapshot);
-/* Names the snapshots with the newest versions of @p on stderr, if there are any. */
+/* Names the snapshots with the newest versions of @p on stderr, or reports that none has it. */
 void versions_suggest(const struct place *p);
 
 #endif

@@ -135,6 +135,16 @@ def a_host_name_is_refused_with_the_name_of_its_member(c):
         paxfs(c, 1, "member remove n3")
 
 
+@test(nodes=2)
+def a_removal_by_address_or_in_another_case_names_the_member(c):
+    address = c.status(1)["members"][1]["address"]
+    for name in address, address.split(":")[0], "N2":
+        check("if you mean that member, write n2" in paxfs(c, 1, "member remove " + name), "no advice for " + name)
+        json.loads(paxfs(c, 1, "member remove --json " + name))
+    check("if you mean" not in paxfs(c, 1, "member remove " + address[:-1]), "a prefix counts as the address")
+    check(c.role("n2", 1) == "voter", "n2 was removed")
+
+
 @test(up=False, verify=False)
 def a_removal_can_be_repeated_although_a_host_has_that_name(c):
     def join_and_remove(name):

@@ -50,6 +50,19 @@ def snapshot_list_shows_the_versions_of_a_path_and_a_failed_restore_names_them(c
 
 
 @test(nodes=1)
+def snapshot_list_and_restore_explain_a_wrong_path(c):
+    snapshot(c, 1, "create", "nightly")
+    refused("omit the path", *LIST, c.dir)
+    refused("omit either PATH or --state", *LIST, c.mnt(1), "--state", c.state(1))
+    refused(".paxfs/snapshots/nightly", "env", "-C", c.dir, *LIST, "nightly")
+    for name in "nightly", "other":
+        output = run("env", "-C", c.mnt(1), *LIST, name).output
+        check((c.mnt(1, ".paxfs/snapshots/" + name) in output) == (name == "nightly"), output)
+    for options in [], ["--in-place"]:
+        refused("no snapshot contains", PAXFS, "snapshot", "restore", "nightly", c.mnt(1, "never"), *options)
+
+
+@test(nodes=1)
 def snapshot_list_does_not_report_an_unreadable_path_as_missing(c):
     def user(_, *arguments, **options):
         return as_user(program, *arguments, **options)

@@ -41,6 +41,14 @@ def run_check(c, k):
     return run(root / "paxfs-check", "cat", env=dict(os.environ, PAXFS_CHECK_ROOT=str(root))).output
 
 
+@test(nodes=1, up=False, verify=False)
+def a_wrong_incidents_command_names_the_cause_and_the_remedy(c):
+    for line, message in (("", "expected the subcommand.*paxfs status"), ("ack", "'ack'; write acknowledge"),
+                          ("acknowledge n2", "'n2'.*on the affected host")):
+        output = paxfs(c, 1, "incidents", *line.split(), expect=1).output
+        check(re.search(message, output), output)
+
+
 @test(up=False)
 def repairs_are_shown_on_every_host_until_they_are_acknowledged(c):
     up(c)
