@@ -2,16 +2,19 @@
 
 A program may fail only on a host that has lost its mount (docs/GUARANTEES.md, "Consistency"). call_ledger.py has the
 rules for the single calls."""
-import collections, contextlib, functools, glob, os, random, re, shutil, signal, time
+import collections, contextlib, functools, glob, os, random, re, shutil, signal, subprocess, sys, time
 
-import call_ledger, harness, light_member, outages, seeds, trees
+import call_ledger, harness, light_member, outages, seeds, soak_stall, trees
 import minority_faults as faults
 from fault_campaign import Round
 from harness import PAXFS, Failed, check, now, run, wait_until
 from light_hosts import fill_membership, light_members
+from reports import metric
 from snapshots import snapshot, snapshot_names
-from soak_programs import CommandFailed, Copy, Git, Log, Sqlite, shell
+from soak_programs import CommandFailed, Copy, Git, Log, Sqlite, SqliteWal, TopLog, Upload, shell
 from soak_resources import Resources, processor_seconds
+from sqlite_users import requests
+from streams import buffered_writes
 from trees import MIB
 from watchers import CREATED, Inotifywait
 
@@ -23,12 +26,17 @@ DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per mem
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
 MIRROR_MIB = 16
+SCANS = 50 # without the page cache, each scan of a database needs at least one READ
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
 
 class SoakCluster(harness.Cluster):
     """Each voter has a small disk, so that its log retains little."""
+    def __init__(self, root):
+        super().__init__(root)
+        self.stalls = {} # node -> the process of soak_stall.py
+
     def voters(self):
         return sorted(set(self.members()) - set(light_members(self)))
 
@@ -36,6 +44,25 @@ class SoakCluster(harness.Cluster):
         if verb in ("add", "replace"):
             self.give_disk(self.numbers()[-1] + 1, DISK)
         return super().dev(verb, *arguments, **options)
+
+    def stall_disk(self, k):
+        threads = map(str.split, run("ps", "-L", "-o", "tid=,comm=", self.pid(k)).output.splitlines())
+        [thread] = [words[0] for words in threads if words[1:] == ["log"]]
+        self.stalls[k] = subprocess.Popen([sys.executable, soak_stall.__file__, thread, self.state(k, "wal")],
+                                          stdout=subprocess.PIPE)
+        with self.stalls[k].stdout as output:
+            check(output.readline(), "the log of n%d cannot be stalled" % k)
+
+    def release_disk(self, k):
+        if stall := self.stalls.pop(k, None):
+            stall.kill()
+            stall.wait()
+
+    def mount_buffered(self):
+        """Give the hosts with odd numbers the option `buffered`, which they lose with their mount."""
+        for k in self.members():
+            if k % 2 and not self.status(k)["mount"]["buffered"]:
+                self.mount_with(k, "buffered")
 
     def discard_disk(self, k):
         harness.detach(self.state(k))
@@ -109,8 +136,10 @@ class Soak:
         self.faults, self.counts = collections.Counter(), collections.Counter()
         self.kept = collections.deque() # (name, round, the versions in its snapshot)
         self.backups, self.scratch = os.path.join(c.dir, "backups"), os.path.join(c.dir, "scratch")
-        c.allow_disk_stalls().give_disks(DISK).up()
+        self.fast_paths = collections.defaultdict(list) # name -> its uses after each round
+        c.give_disks(DISK).up()
         fill_membership(c)
+        c.mount_buffered()
         for k in c.members():
             outages.paxfs(c, k, "notify", "on")
         c.await_ahead(SURVIVOR)
@@ -118,7 +147,9 @@ class Soak:
         self.cold = light_member.create(c, "cold", COLD_MIB * MIB)
         top = self._top(SURVIVOR)
         os.mkdir(top)
-        self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources"))]
+        self.wal, self.top_log, self.upload = SqliteWal(top), TopLog(top), Upload(top, os.path.join(c.dir, "uploads"))
+        self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources")),
+                         self.wal, self.top_log, self.upload]
         self._fill_mirror()
         self.resources = Resources(c, SURVIVOR)
 
@@ -127,9 +158,14 @@ class Soak:
         longest backlog has reached. Unless all of it is resident from the start, a late backlog resembles a leak."""
         c = self.c
         c.stall_disk(SURVIVOR)
+        before = self._log_batches()
         for _ in range(MIRROR_MIB // BALLAST_MIB + 2):
             run("dd", "if=/dev/urandom", "of=" + c.mnt(c.voters()[-1], "ballast"), "bs=1M", "count=%d" % BALLAST_MIB)
+        check(self._log_batches() <= before + 1, "a stalled log is still being written")
         c.release_disk(SURVIVOR)
+
+    def _log_batches(self):
+        return metric(self.c, SURVIVOR, "log_batches_total")
 
     def _top(self, k):
         return self.c.mnt(k, "programs")
@@ -143,6 +179,7 @@ class Soak:
                     self._run_round(name, next(kinds))
                     self._check_notification(name, watcher)
                     self._expire(KEPT_ROUNDS)
+                    self.c.mount_buffered()
                     time.sleep(max(0, began + processor_seconds() / CORES - now()))
                     self.resources.sample(minute=(now() - began) / 60, faults=self.faults.total(),
                                           hits=self.counts["faults during write-behind"],
@@ -156,6 +193,8 @@ class Soak:
         self.resources.check_level()
         hits = [sample["hits"] for sample in self.resources.samples]
         check(hits[-1] > hits[len(hits) // 2], "no fault of the second half has hit a host that was using write-behind")
+        for name, uses in self.fast_paths.items():
+            check(any(uses[len(uses) // 2:]), "n%d had no %s in the second half" % (SURVIVOR, name))
         for k in self.c.numbers(): # the holder hides a crash from the programs
             ends = set(map(int, re.findall(r"daemon_ended number=(\d+)", self.c.log(k)))) - EXPECTED_ENDS
             check(not ends, "a daemon of n%d has ended with the wait status %s" % (k, ends))
@@ -190,6 +229,23 @@ class Soak:
         self.counts.update({"faults of the leader": round_.victim == round_.leader,
                             "faults of n%d" % SURVIVOR: round_.victim == SURVIVOR,
                             "checked calls": sum(work.returned() for work in round_.works)})
+        self._count_fast_paths()
+
+    def _count_fast_paths(self):
+        """The metrics cover a whole host, so each program runs alone here. After a fault, the host may have no read
+        lease for a while, so a single round need not use these paths."""
+        c, top = self.c, self._top(SURVIVOR)
+        for name, program, counter in (("buffered writes", self.upload, buffered_writes),
+                                       ("write-behind in the top directory", self.top_log, SoakCluster.changes_made)):
+            before = counter(c, SURVIVOR)
+            for _ in range(2): # one of them starts a new log, which no recall has paused
+                program.step([top])
+            self.fast_paths[name].append(int(counter(c, SURVIVOR) - before))
+            program.verify(self._top(c.members()[-1]))
+        self.wal.scan_main_file(top, 1) # its checkpoint reads the frames
+        before = requests(c, SURVIVOR, "read")
+        self.wal.scan_main_file(top, SCANS)
+        self.fast_paths["cached scans in WAL mode"].append(max(0, SCANS - (requests(c, SURVIVOR, "read") - before)))
 
     def _stepper(self, program, round_):
         """Returns a function that runs one step of @program, and checks the result, often on another host."""
@@ -250,7 +306,7 @@ class Soak:
         while len(self.kept) > keep:
             (name, round_, versions), k = self.kept.popleft(), self.random.choice(self.c.members())
             os.mkdir(self.scratch) # SQLite needs a writable copy to roll back a transaction
-            run("cp", "-r", self.c.mnt(k, ".paxfs", "snapshots", name, "programs"), self.scratch)
+            shell(self.c.mnt(k, ".paxfs", "snapshots", name), 'cp -r programs top-* "$1"', self.scratch)
             self._check_scratch(versions)
             snapshot(self.c, SURVIVOR, "delete", name)
             self.counts["checked snapshots"] += 1
@@ -286,12 +342,15 @@ class Soak:
 
     def _report(self, seconds):
         self.resources.print_table()
+        self.resources.print_slopes()
         print("\n%.0f minutes at %.2f cores" % (seconds / 60, processor_seconds() / seconds))
         print(self.faults.total(), "faults:", ", ".join("%s %d" % item for item in sorted(self.faults.items())))
         for name, count in sorted(self.counts.items()):
             print("%s: %d" % (name, count))
         for program in self.programs:
             print("%s: %d steps, %d checks" % (program.name, program.returned, program.checks))
+        for name, uses in self.fast_paths.items():
+            print("%s on n%d: %d, after %d of %d rounds" % (name, SURVIVOR, sum(uses), sum(map(bool, uses)), len(uses)))
         transfers = [text.partition("\n")[0] for k in self.c.numbers()
                      for text in self.c.log(k).split("event=snapshot_receive ")[1:]
                      if "event=snapshot_installed" in text]

@@ -94,9 +94,11 @@ class Sqlite(Program):
     SETUP = "sqlite3 db 'CREATE TABLE t(n INTEGER PRIMARY KEY, body); CREATE INDEX bodies ON t(body)'"
     DAMAGE = "db"
     BODY = "replace(hex(zeroblob(n * 7919 % 500 + 1)), '0', printf('%06d', n))"
+    INSERT = """BEGIN IMMEDIATE; INSERT INTO t SELECT n, %s FROM (SELECT coalesce(max(n), 0) + 1 AS n FROM t);
+                DELETE FROM t WHERE n <= (SELECT max(n) FROM t) - %d; COMMIT""" % (BODY, ROWS)
 
-    def _query(self, directory, sql):
-        return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 600000" db "$1"', sql)
+    def _query(self, directory, *commands):
+        return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 600000" db "$@"', *commands)
 
     def step(self, tops):
         """The given hosts write concurrently, so a fault of the locks would lose a row."""
@@ -106,9 +108,7 @@ class Sqlite(Program):
             self.returned += 1
 
     def write(self, directory, _):
-        self._query(directory, """BEGIN IMMEDIATE;
-            INSERT INTO t SELECT n, %s FROM (SELECT coalesce(max(n), 0) + 1 AS n FROM t);
-            DELETE FROM t WHERE n <= (SELECT max(n) FROM t) - %d; COMMIT""" % (self.BODY, self.ROWS))
+        self._query(directory, self.INSERT)
 
     def read(self, directory):
         verdict, *rows = self._query(directory, "PRAGMA integrity_check; SELECT iif(body = %s, n, -n) FROM t ORDER BY n"
@@ -118,9 +118,44 @@ class Sqlite(Program):
         return int(rows[-1])
 
 
+class SqliteWal(Sqlite):
+    """Most connections leave their frames in db-wal, so the next host, a snapshot and a backup must recover them."""
+    SETUP = Sqlite.SETUP + " 'PRAGMA journal_mode = WAL'"
+    DAMAGE = "db db-wal"
+    STEPS_PER_CHECKPOINT, STEPS_PER_REMOVAL = 3, 10 # the latter of db-wal and db-shm, at the close
+    SCAN = "PRAGMA shrink_memory; SELECT coalesce(sum(n), 0) FROM t NOT INDEXED WHERE body = " + Sqlite.BODY
+    CHECKPOINT = "PRAGMA wal_checkpoint(TRUNCATE)", "0|0|0" # with its output
+    step = Program.step # only one host can open the database
+
+    def _query(self, directory, *commands):
+        return super()._query(directory, ".dbconfig no_ckpt_on_close on", *commands).partition("\n")[2]
+
+    def _expect(self, directory, script):
+        """@script: pairs of a command and its output, for one connection."""
+        commands, wanted = zip(*script)
+        found = self._query(directory, *commands).split()
+        check(found == " ".join(wanted).split(), "%s: SQLite prints %s instead of %s" % (directory, found, wanted))
+
+    def _scan(self, version):
+        """It empties SQLite's own cache first, so that it reads from the kernel's."""
+        return self.SCAN, str(sum(range(version + 1)[-self.ROWS:]))
+
+    def write(self, directory, version):
+        script = [("PRAGMA journal_mode", "wal"), ("PRAGMA synchronous = " + ("NORMAL", "FULL")[version % 2], ""),
+                  self._scan(version - 1), (self.INSERT, ""), self._scan(version)]
+        if version % self.STEPS_PER_CHECKPOINT == 0:
+            script += [self.CHECKPOINT, self._scan(version), self._scan(version)]
+        if version % self.STEPS_PER_REMOVAL == 0:
+            script += [(".dbconfig no_ckpt_on_close off", "no_ckpt_on_close off")]
+        self._expect(directory, script)
+
+    def scan_main_file(self, top, count):
+        self._expect(self.directory(top), [self.CHECKPOINT] + [self._scan(self.returned)] * count)
+
+
 class Log(Program):
     RECORDS = 100 # in each file
-    DAMAGE = "*"
+    FILES = DAMAGE = "*"
 
     def _record(self, version):
         return "%d %s\n" % (version, load.content(version)[:900].decode())
@@ -131,7 +166,7 @@ class Log(Program):
                "%06d" % (number - 3))
 
     def read(self, directory):
-        text = shell(directory, "cat *")
+        text = shell(directory, "cat " + self.FILES)
         first = int(text.partition(" ")[0])
         version = first + text.count("\n") - 1
         check(first <= max(1, (version // self.RECORDS - 2) * self.RECORDS) and
@@ -139,11 +174,27 @@ class Log(Program):
         return version
 
 
+class TopLog(Log):
+    """A log in the mount's top directory. A step appends enough records for a claim of the file; each is a version."""
+    BATCH = 50
+    PREFIX = "../../top-" # an absolute path would also work while nothing is mounted
+    FILES = DAMAGE = PREFIX + "*"
+
+    def step(self, tops):
+        first = self.started + 1
+        self.started = (first // self.BATCH + 1) * self.BATCH - 1
+        path, expired = ("%s%06d" % (self.PREFIX, first // self.RECORDS - age) for age in (0, 3))
+        change(self.directory(tops[0]), 'f=$1 old=$2; shift 2; for line; do printf %s "$line"; done >>$f; rm -f $old',
+               path, expired, *map(self._record, range(first, self.started + 1)))
+        self.returned = self.started
+
+
 class Copy(Program):
     """Copies a tree into the mount, and again within it, which shares the chunks."""
     TREES, SIZES = 5, (0, 100, 5000, 40000, 300000)
     REPAIR = "rm -rf .new"
     DAMAGE = "*/second/40000"
+    IMPORT = 'cp -a "$1" .new/first'
 
     def __init__(self, top, sources):
         self.sources = [os.path.join(sources, str(i)) for i in range(self.TREES)]
@@ -154,8 +205,8 @@ class Copy(Program):
         super().__init__(top)
 
     def write(self, directory, version):
-        change(directory, """mkdir .new; cp -a "$1" .new/first; cp -a .new/first .new/second; mv -T .new $2
-                             for old in *; do [ $old = $2 ] || rm -r $old; done""",
+        change(directory, """mkdir .new; %s; cp -a .new/first .new/second; mv -T .new $2
+                             for old in *; do [ $old = $2 ] || rm -r $old; done""" % self.IMPORT,
                self.sources[version % self.TREES], version)
 
     def read(self, directory):
@@ -164,3 +215,10 @@ class Copy(Program):
         found = shell(directory, "cd $1/first; md5sum *; cd ../second; md5sum *", version)
         check(found == 2 * wanted, "%s: copy %d differs from its source" % (directory, version))
         return version
+
+
+class Upload(Copy):
+    """Fills a new file with small writes, which a mount with the option `buffered` collects."""
+    SIZES = (600000,)
+    DAMAGE = "*/first/*"
+    IMPORT = 'mkdir .new/first; dd if="$1"/600000 of=.new/first/600000 bs=6000 status=none'

@@ -74,6 +74,18 @@ class Resources:
             for cells in [self.samples[0].keys()] + [self.samples[i].values() for i in rows]:
                 print(*("%8s" % cell for cell in cells))
 
+    def print_slopes(self):
+        half = [sample for sample in self.samples if sample["minute"] >= self.samples[-1]["minute"] / 2]
+        hours = [sample["minute"] / 60 for sample in half]
+        if len(set(hours)) < 2:
+            return
+        print("\nLeast-squares slopes of the second half (minutes %.0f to %.0f, %d samples):" % (
+            half[0]["minute"], half[-1]["minute"], len(half)))
+        for name in RISES:
+            values = [sample[name] for sample in half]
+            print("%8s: %+.2f per hour, between %.1f and %.1f" % (
+                name, statistics.linear_regression(hours, values).slope, min(values), max(values)))
+
     def check_level(self):
         minutes = self.samples[-1]["minute"]
         if minutes < MINUTES_MIN:
