@@ -6,7 +6,7 @@ import outages
 from csi_driver import Driver
 from files import read
 from harness import PAXFS, check, run, test, wait_until
-from releases import FIFTH, FOURTEENTH, LAST, NINTH, extract, released_programs
+from releases import FIFTH, FOURTEENTH, LAST, NINTH, extract, released_programs, up_at_level_14
 from volumes import QUOTAS_MAX, data, equal, write
 
 
@@ -133,9 +133,9 @@ def check_with_quorum(c, program):
         step(c, Commands(c, program, 1), Commands(c, program, 2))
 
 
-@test(verify=False)
+@test(up=False, verify=False)
 def the_commands_of_the_last_release_work_with_the_current_daemon(c):
-    program = released_programs(c, LAST).paxfs
+    program = up_at_level_14(c).paxfs # after the rise, no older program opens the state directory
     check_with_quorum(c, program)
     check_without_quorum(c, program)
 
@@ -147,8 +147,9 @@ def the_current_commands_work_with_a_daemon_of_the_last_release(c):
     check_without_quorum(c, PAXFS)
 
 
-@test(verify=False)
+@test(up=False, verify=False)
 def the_commands_of_version_0_14_work_with_the_current_daemon(c):
+    up_at_level_14(c)
     program = released_programs(c, FOURTEENTH).paxfs
     check_with_quorum(c, program)
     check_without_quorum(c, program)
