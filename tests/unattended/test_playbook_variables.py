@@ -84,6 +84,14 @@ def files_in_the_mount_point_or_a_missing_port_stop_the_playbook_before_any_chan
 
 
 @test(needs=site, limit=600)
+def the_automount_of_another_filesystem_is_not_covered(site):
+    host = site.hosts[1]
+    host.run("systemd-mount --automount=yes --type=tmpfs tmpfs /srv/shared && touch /srv/shared/local")
+    check(not site.play(CREATE, "/srv/shared is not empty"), "a host was changed")
+    host.run("systemctl stop srv-shared.automount srv-shared.mount")
+
+
+@test(needs=site, limit=600)
 def a_cluster_is_created_with_an_arbiter_advertised_addresses_and_mount_options(site):
     run_on_all(site.hosts, TRANSLATE)
     check(site.play(DEBIAN_13 + CREATE) == ["web1", "web2", "web3"], "a host reports no change")
@@ -105,6 +113,16 @@ def an_edited_address_or_mount_option_causes_a_warning(site):
         site.play(DEBIAN_13 + APPLY + " --limit web3")
     site.hosts[2].run("! findmnt -O +noexec /srv/shared && ! grep noexec /etc/fstab && grep timeo=60 /etc/fstab")
     check_arbiter_cluster(site)
+
+
+@test(needs=site, limit=600)
+def a_member_with_a_wrong_inventory_is_not_told_to_move_its_state_away(site):
+    with edited(site, "/^web3/s/$/ paxfs_name=other/"): # the arbiter still identifies the cluster
+        check(not site.play(APPLY + " --limit web2"), "a host was changed")
+    with edited(site, r"s/^web\([13]\).*/& paxfs_name=other\1/"):
+        site.play(APPLY + " --limit web2", "first compare the inventory")
+    report = shown(site, "Report a failure of paxfs init")
+    check("is already a state directory" in report and "move it away" not in report, report)
 
 
 @test(needs=site, limit=600)
