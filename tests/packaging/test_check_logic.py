@@ -27,8 +27,16 @@ def the_check_mails_each_lasting_problem_once_a_day():
         host.time -= 365 * DAY
         host.expect(MAILED, FAILED)
     with new_host() as host:
+        for voters, result in (1, QUIET), (3, QUIET), (2, MAILED):
+            host.set("", 0)
+            host.write("var/lib/paxfs/status--json", json.dumps({"voters": voters, "invited": [{"is_awaited": True}]}))
+            host.expect(QUIET, result)
+    with new_host() as host:
         host.set("replacement_unfinished:n3")
-        host.expect(QUIET, MAILED)
+        status = json.loads((host.root / "var/lib/paxfs/status--json").read_text())
+        host.write("var/lib/paxfs/status--json", json.dumps({"voters": 2, "invited": [{"is_awaited": True}], **status}))
+        host.expect(QUIET, MAILED, FAILED)
+        assert "degraded (replacement_unfinished:n3)\n" in host.output, host.output
 
 
 @test(needs=nothing)
