@@ -278,4 +278,3 @@
 
     - name: Show the report of paxfs doctor  # all of it, because a passed check can have advice too
       ansible.builtin.debug: {msg: "{{ doctor.stdout_lines + doctor.stderr_lines }}"}
-      failed_when: doctor.rc not in [0, 1]  # 1 means warnings

@@ -161,7 +161,7 @@ def the_cluster_of_the_readme_is_adopted_with_the_advised_names(site):
 
 
 @test(needs=site, limit=600)
-def the_whole_report_of_doctor_is_shown_and_only_a_failure_fails_the_run(site):
+def the_whole_report_of_doctor_is_shown_and_does_not_fail_the_run(site):
     host, command = site.hosts[0], DEBIAN_13 + APPLY + " --limit web1"
     host.run("mount --bind /srv /mnt && { chattr -i /mnt/shared; touch /mnt/shared/covered; } && umount /mnt")
     site.play(command)
@@ -169,7 +169,9 @@ def the_whole_report_of_doctor_is_shown_and_only_a_failure_fails_the_run(site):
     subjects = re.findall(r"(?m)^(?:ok  |note|warn)(  \S+ )", host.run("paxfs doctor", expect=1).output)
     check(subjects and all(subject in report for subject in subjects) and "unreplicated files" in report, report)
     host.run("chmod 777 /var/lib/paxfs")
-    site.play(command, "chmod 700")
+    site.play(command)
+    report = shown(site, "Show the report of paxfs doctor")
+    check("chmod 700" in report, report)
 
 
 @test(needs=site, limit=600)
