@@ -16,6 +16,7 @@
 
 #include "base/escape.h"
 #include "base/hash.h"
+#include "base/linux/mount_table.h"
 #include "base/linux/mountinfo.h"
 #include "base/linux/namespaces.h"
 #include "base/text/advice.h"
@@ -111,33 +112,18 @@ int layout_find_mount(struct volume_job *j, const char *given)
 struct bind_search {
     dev_t device;
     char root[PATH_MAX];
-    bool needs_writable, needs_container;
+    bool needs_writable, needs_mark;
 };
 
 /* By the hash of a volume's name, a process that last had a mount of it, or 0. */
 static _Atomic pid_t hints[HINTS];
-
-/* A namespace inherits the mounts of the host, and can show them below a prefix such as /host. */
-static bool is_original_of(const struct mountinfo *m, const void *mount)
-{
-    const struct mountinfo *copy = mount;
-    size_t size = strlen(m->dir), copy_size = strlen(copy->dir);
-    return m->major == copy->major && m->minor == copy->minor && strcmp(m->root, copy->root) == 0 &&
-           size <= copy_size && strcmp(m->dir, copy->dir + copy_size - size) == 0;
-}
-
-static bool belongs_to_host(const struct mountinfo *m)
-{
-    struct mountinfo original;
-    return mountinfo_find(is_original_of, m, &original) == 0;
-}
 
 static bool is_wanted(const struct mountinfo *m, const void *search)
 {
     const struct bind_search *s = search;
     return makedev(m->major, m->minor) == s->device && mountinfo_is_below(m->root, s->root) &&
            (!s->needs_writable || strncmp(m->options, "rw", 2) == 0) &&
-           !(s->needs_container && belongs_to_host(m));
+           (!s->needs_mark || mount_table_has_option(m->options, VOLUME_MOUNT_MARK));
 }
 
 static bool may_have_mount(pid_t pid, const struct bind_search *s)
@@ -151,7 +137,7 @@ bool layout_is_bound(const struct volume_job *j, const char *name, const struct 
 {
     struct bind_search s = {.device = j->device,
                             .needs_writable = u->writes_at_target,
-                            .needs_container = u->writes_at_target && u->flags & USER_LINGERS};
+                            .needs_mark = u->writes_at_target && u->flags & USER_LINGERS};
     snprintf(s.root, sizeof s.root, "/" VOLUMES_DIR "/%s/" DATA_DIR, name);
     _Atomic pid_t *hint = &hints[XXH3_64bits(name, strlen(name)) % HINTS];
     pid_t pid = atomic_load(hint);

@@ -218,13 +218,17 @@ enum volume_attach_flag {
                              volume in any mount namespace; such a mount also defers a detach */
 };
 
+/* The mount option that distinguishes a writer's bind mount, and all mounts that are made from it,
+ * from the other mounts of its volume. The kernel copies it, and it has no effect on paxfs. */
+#define VOLUME_MOUNT_MARK "nodiratime"
+
 /* Records that @user, any text that is unique on this host, uses the volume until it is detached or
  * the host reboots. Mounts nothing. A repeated call succeeds, but fails with VOLUME_EXISTS if the
  * flags differ.
  *
  * A @user that is an absolute path, or "sha256-" and its hash, names the caller's bind mount. It is
  * stale if, after VOLUME_BIND_S, this host has no mount of the volume in any mount namespace. For
- * a writer, only writable mounts count, and those of containers also defer its detach.
+ * a writer, only writable mounts count, and those with VOLUME_MOUNT_MARK also defer its detach.
  *
  * An exclusive volume moves to this host, unless a reachable host is writing to it, or a user on
  * this host remains from before it moved away. Both give VOLUME_IN_USE.

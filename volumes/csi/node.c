@@ -56,6 +56,11 @@ static bool read_access(const Csi__PublishRequest *request, struct csi_access *a
     return true;
 }
 
+static uint64_t mark_of(const struct csi_access *access)
+{
+    return access->attach_flags & VOLUME_READ_ONLY ? 0 : csi_mount_attributes(VOLUME_MOUNT_MARK);
+}
+
 /* Checks a request against the mount that is already at its target. */
 static bool check_mounted(const struct csi_target *target, const struct volume_info *info,
                           const struct csi_access *access, struct grpc_reply *reply)
@@ -71,7 +76,7 @@ static bool check_mounted(const struct csi_target *target, const struct volume_i
     if (rc < 0)
         return fail_on_path(reply, "look up", target->path, rc);
     uint64_t differences = csi_mount_attributes(mounted.options) ^ access->attributes;
-    if (differences & ~csi_mount_attributes(source.options))
+    if (differences & ~(csi_mount_attributes(source.options) | mark_of(access)))
         return grpc_fail(reply, GRPC_ALREADY_EXISTS,
                          "volume %s is published at %s with different options", info->name,
                          ESCAPED(target->path));
@@ -116,7 +121,7 @@ static bool attach_and_mount(const struct csi_driver *driver, const char *name, 
         (void)volume_detach(v, name, user, &error); /* follows a change that continues */
         return false;
     }
-    int rc = csi_target_mount(target, info.path, access->attributes);
+    int rc = csi_target_mount(target, info.path, access->attributes | mark_of(access));
     if (rc < 0) {
         fail_on_path(reply, "mount the volume at", target->path, rc);
     } else if (volumes_caller_is_gone()) {

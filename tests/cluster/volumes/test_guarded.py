@@ -9,7 +9,7 @@ from file_changes import ORIGINAL
 from files import read
 from harness import PAXFS, check, run, test, wait_until
 from reports import await_metrics
-from volumes import READ_ONLY, Service, container, data, described, equal, refused, volume, write
+from volumes import READ_ONLY, Service, container, container_of, data, described, equal, refused, volume, write
 
 
 @contextlib.contextmanager
@@ -81,8 +81,7 @@ def a_new_writer_bars_a_silent_host_until_its_containers_have_stopped(c):
 def a_pod_that_is_unpublished_early_is_barred_until_it_ends(c):
     with scene(c) as s, services(c, s.other) as (new,), Driver(c, s.victim) as old:
         volume(c, s.other, "create", "db")
-        old.publish("db", "pod")
-        with container(c, s.victim, "db"):
+        with container_of(old.publish("db", "pod")):
             old.unpublish("db", "pod")
             with outages.cut(c, s.victim):
                 start(new, "db", "replacement")

@@ -6,7 +6,7 @@ from csi_driver import MANY, ONCE, Driver, pairs, write_error
 from docker_client import PODMAN_ID, Plugin
 from files import read
 from harness import PAXFS, check, run, skip, test, wait_until
-from volumes import Service, container, data, described, equal, refused, volume, write
+from volumes import Service, container, container_of, data, described, equal, refused, volume, write
 
 
 def age_records(c, name):
@@ -62,7 +62,7 @@ def a_pod_that_is_unpublished_early_keeps_its_volume_until_it_ends(c):
         a.publish("early", "reader", ONCE, readonly=True)
         for name in "first", "second":
             a.publish("early", name, ONCE)
-        with container(c, 1, "early"):
+        with container_of(a.dir / "first"):
             for name in "first", "second", "second":
                 a.unpublish("early", name)
             a.crash()
@@ -92,14 +92,39 @@ def a_plain_bind_mount_of_the_host_is_not_taken_for_a_pod(c):
         with subprocess.Popen(["unshare", "--mount", "sh", "-c", 'mount --rbind / /mnt && echo && exec cat'],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as monitor:
             equal(monitor.stdout.readline(), b"\n")
-            a.publish("exported", "early", ONCE)
-            with container(c, 1, "exported"):
+            with container_of(a.publish("exported", "early", ONCE)):
                 a.unpublish("exported", "early")
                 equal(users_after_cleanup(c, "exported"), 1)
             equal(users_after_cleanup(c, "exported"), 0)
             a.publish("exported", "pod", ONCE)
             a.unpublish("exported", "pod")
             equal(write_error(b.publish("exported", "pod", ONCE) / "f"), 0)
+
+
+@test(shared=True)
+def a_pod_is_found_beside_a_plain_bind_mount_with_the_same_path(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        a.create("twin", mode=ONCE)
+        part = a.publish("twin", "pod", ONCE) / "part"
+        part.mkdir()
+        run("mount", "--mkdir", "--bind", data(c, 1, "twin", "part"), a.dir / "export")
+        with container_of(part, a.dir / "export"):
+            a.unpublish("twin", "pod")
+            equal(users_after_cleanup(c, "twin"), 1)
+            b.publish("twin", "pod", ONCE, "FAILED_PRECONDITION")
+        equal(users_after_cleanup(c, "twin"), 0)
+
+
+@test(shared=True)
+def a_container_with_a_host_path_keeps_no_volume_in_use(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        a.create("visited", mode=ONCE)
+        a.publish("visited", "pod", ONCE)
+        with container(c, 1, "visited"):
+            a.unpublish("visited", "pod")
+            equal(write_error(b.publish("visited", "pod", ONCE) / "f"), 0)
+            b.unpublish("visited", "pod")
+            b.call("DeleteVolume", volume_id="visited")
 
 
 @test(shared=True)

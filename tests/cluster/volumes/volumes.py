@@ -95,13 +95,17 @@ class Service(subprocess.Popen):
 
 
 @contextlib.contextmanager
-def container(c, k, name):
-    """A process with a bind mount of the volume in its own mount namespace."""
-    script = 'mount --bind "$0" /mnt && echo ready && exec cat'
-    with subprocess.Popen(["unshare", "--mount", "sh", "-c", script, data(c, k, name)], stdin=subprocess.PIPE,
+def container_of(source, path="/mnt"):
+    """A process that has bound @source to @path in its own mount namespace, with the steps of a container runtime."""
+    script = 'mount --rbind --make-rprivate "$0" "$1" && mount -o remount,bind,rw "$0" "$1" && echo ready && exec cat'
+    with subprocess.Popen(["unshare", "--mount", "sh", "-c", script, source, path], stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE) as process:
         equal(process.stdout.readline(), b"ready\n")
         yield
+
+
+def container(c, k, name):
+    return container_of(data(c, k, name))
 
 
 def removed(c):
