@@ -100,7 +100,8 @@ struct read_op {
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
     uint32_t opcode;
     enum overdue_rule overdue;
-    uint64_t since_ns; /* the start of a wait that was restarted; otherwise 0 */
+    uint64_t since_ns;   /* the start of a wait that was restarted; otherwise 0 */
+    uint64_t arrived_ns; /* with is_for_read */
 };
 
 static inline bool read_op_is_lookup(const struct read_op *op)

@@ -44,6 +44,8 @@
 #define PAGES_DELAY_NS (6 * NS_PER_MS)
 /* After such a reply, the drop waits this long. It is needed if the kernel discards the reply. */
 #define PAGES_LATE_NS (100 * NS_PER_MS)
+/* The time that a thread may take to apply a stale reply. */
+#define PAGES_APPLY_NS (500 * NS_PER_MS)
 
 /* A file counts as mapped once O_RDWR descriptors have filled this much of the page cache. */
 #define PAGES_MAPPED_MIN (256 * UINT64_C(1024))
@@ -110,6 +112,10 @@ enum pages_verdict {
 /* A reply to @thread is about to report @attr. */
 enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr,
                                   enum pages_request request, pid_t thread, uint64_t now_ns);
+/* A reply reports @attr although the other requests wait for a quorum. */
+void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint64_t now_ns);
+/* Such a reply may have voided that to a request from @arrived_ns, and left the kernel *@size. */
+bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns, uint64_t *size);
 /* Reporting @attr would need a drop. */
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr);
 /* Reporting @attr would need a drop or another notification. */
@@ -121,6 +127,11 @@ bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr);
  * False if the kernel needs the reply to drop old pages or for new permissions, unless it
  * @is_discarded anyway. Call this before pages_on_reply(). */
 bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded);
+/* These two enclose the decision to raise the kernel's size, and its notification. */
+void pages_begin_raise(struct page_table *t, uint64_t ino);
+void pages_end_raise(struct page_table *t, uint64_t ino);
+/* After pages_on_truncate(): a notification with the earlier size could follow the reply. */
+bool pages_is_raising(struct page_table *t, uint64_t ino);
 /* A lower bound of the kernel's size. */
 uint64_t pages_least_size(struct page_table *t, uint64_t ino);
 /* A notification has made the kernel's size at least @attr's. */

@@ -35,6 +35,10 @@ struct file {
     enum last_drop last_drop;
     bool is_polled;   /* a call of pages_poll() will follow */
     bool is_refilled; /* a READ may have filled pages since the last cached write */
+    uint8_t raises;   /* between pages_begin_raise() and pages_end_raise() */
+
+    /* The last stale reply, and the time by which the kernel has applied it. */
+    uint64_t stale_size, stale_until_ns;
 
     /* The last reply that no notification preceded. */
     uint32_t mode, uid, gid, nlink;

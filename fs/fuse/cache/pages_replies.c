@@ -102,6 +102,24 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
     return verdict;
 }
 
+void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint64_t now_ns)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find_entry(t, attr->ino);
+    if (f) {
+        f->stale_size = attr->size;
+        f->stale_until_ns = now_ns + PAGES_APPLY_NS;
+    }
+}
+
+bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns, uint64_t *size)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find_entry(t, ino);
+    *size = f ? f->stale_size : 0;
+    return f && arrived_ns < f->stale_until_ns;
+}
+
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);
@@ -136,6 +154,29 @@ bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_
         return true;
     /* The mode is 0 until the first reply after a takeover. */
     return !old_pages_lack(&f->pages, attr) && (f->mode == 0 || !has_new_permissions(f, attr));
+}
+
+void pages_begin_raise(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find_entry(t, ino);
+    if (f)
+        f->raises++;
+}
+
+void pages_end_raise(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find_entry(t, ino);
+    if (f && f->raises > 0) /* the entry may be new */
+        f->raises--;
+}
+
+bool pages_is_raising(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find_entry(t, ino);
+    return f && f->raises > 0;
 }
 
 uint64_t pages_least_size(struct page_table *t, uint64_t ino)

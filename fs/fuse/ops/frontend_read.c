@@ -112,6 +112,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     op.has_attributes = true;
     op.is_for_read = file != NULL; /* the kernel names an open file only for its own purposes */
     op.through = file ? file->fh : 0;
+    op.arrived_ns = file ? clock_now_ns() : 0;
     op.is_statx = worker_self()->asked.statx;
     op.overdue = file ? OVERDUE_STALE_FOR_INIT : OVERDUE_STALE_FOR_MOUNT_POINT;
     sqlite_frames_serve(&op);

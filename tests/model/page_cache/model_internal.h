@@ -101,7 +101,7 @@ struct world {
     uint8_t readers;        /* BIT(thread) of those that have read; only with CHMOD */
     uint8_t findings;
 
-    uint8_t table[360];
+    uint8_t table[376];
 };
 
 extern const struct scenario *scenario;
