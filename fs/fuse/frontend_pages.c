@@ -301,10 +301,22 @@ static void hold_read(const struct read_op *op, uint64_t ino, struct job job)
         submit(ino, job);
 }
 
+/* A stale reply is recorded again, because this thread may be preempted before it sends it. */
+static void send_attributes(const struct read_op *op, const struct found *found)
+{
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    bool overtakes = op->is_overdue && op->is_stale;
+    if (overtakes)
+        pages_on_stale_reply(f->caches.pages, &found->u.attr, clock_now_ns());
+    op->reply(op, found);
+    if (overtakes)
+        pages_on_stale_reply(f->caches.pages, &found->u.attr, clock_now_ns());
+}
+
 static void resume_reply(struct call *c, const struct fs_outcome *outcome)
 {
     if (call_claim(c))
-        c->u.read.reply(&c->u.read, &(struct found){.u.attr = outcome->attr});
+        send_attributes(&c->u.read, &(struct found){.u.attr = outcome->attr});
     call_unref(c);
 }
 
@@ -320,13 +332,33 @@ static void reply_keeping_pages(struct frontend *f, const struct read_op *op,
         return;
     }
     kernel_holds(&f->inodes, attr->ino);
-    op->reply(op, &(struct found){.u.attr = *attr});
+    send_attributes(op, &(struct found){.u.attr = *attr});
+}
+
+/* If the kernel has applied a stale reply since @op was sent, it will discard the reply to @op.
+ * Notifications convey everything but a smaller size, for which the call must be repeated. */
+static bool reply_if_overtaken(struct frontend *f, const struct read_op *op,
+                               const struct fs_attr *attr)
+{
+    uint64_t stale_size;
+    if (!op->is_for_read || op->is_stale ||
+        !pages_is_overtaken(f->caches.pages, attr->ino, op->arrived_ns, &stale_size))
+        return false;
+    if (attr->size < stale_size || !may_drop(f))
+        fuse_reply_err(op->fuse, EINTR);
+    else
+        hold_read(
+            op, attr->ino,
+            (struct job){.drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});
+    return true;
 }
 
 void reply_after_drop(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
+    if (reply_if_overtaken(f, op, attr))
+        return;
     enum pages_verdict verdict = PAGES_REPLY;
     bool raises = S_ISREG(attr->mode) && op->is_gate && may_drop(f) &&
                   pages_must_raise(f->caches.pages, attr, op->is_written_back);
@@ -339,9 +371,9 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
             op, attr->ino,
             (struct job){.drop = raise_for_reply, .resume = resume_reply, .outcome.attr = *attr});
     else if (verdict == PAGES_REPLY)
-        op->reply(op, found);
+        send_attributes(op, found);
     else if (verdict == PAGES_REPLY_UNCACHED || !may_drop(f))
-        op->reply(op, &(struct found){.u.attr = *attr});
+        send_attributes(op, &(struct found){.u.attr = *attr});
     else if (verdict == PAGES_KEEP)
         reply_keeping_pages(f, op, attr);
     else

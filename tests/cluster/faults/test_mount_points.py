@@ -1,6 +1,7 @@
 """Without a quorum, only programs that use the files wait. tests/packaging/test_booting.py has the tests with systemd."""
 import contextlib, errno, os, subprocess, sys
 
+from cached_files import Stalls, allow_stalls
 from files import errno_of, write
 from harness import check, run, test, wait_end, wait_until
 from hosts import Network
@@ -111,6 +112,39 @@ def a_stat_by_systemd_gives_no_old_data_to_a_waiting_reader(c):
         data = reader.result()
         check(data == b"old", "the reader got %r" % data)
         check(errors == [errno.EIO, 0], "systemd got the errors %s" % errors)
+
+
+def seek_to_end(fd):
+    """Python repeats a read after EINTR, but not a seek."""
+    while True:
+        with contextlib.suppress(InterruptedError):
+            return os.lseek(fd, 0, os.SEEK_END)
+
+
+@test(up=False)
+def a_stat_by_systemd_gives_no_old_data_to_a_call_that_begins_during_its_reply(c):
+    allow_stalls(c).up()
+    cases = [([3], os.pread, (20, 0)), ([3], seek_to_end, ()), ([30, 3, 9], os.pread, (20, 0))]
+    with Services() as services, like_systemd(services.new().process()) as systemd:
+        readers, fds = [services.new().process() for _ in cases], []
+        for i, reader in enumerate(readers):
+            write(c.mnt(1, str(i)), b"old text")
+            fds.append(reader.call(os.open, c.mnt(2, str(i)), os.O_RDONLY))
+            check(reader.call(os.pread, fds[i], 8, 0) == b"old text", "the first read is wrong")
+        with cut(c, 2):
+            await_lease_end(c, 2)
+            for i, (sizes, function, arguments) in enumerate(cases):
+                for size in sizes:
+                    os.truncate(c.mnt(1, str(i)), size)
+                with Stalls(c, [c.mnt(1, str(i))], ".reply") as stalls:
+                    systemd.begin(os.path.getsize, c.mnt(2, str(i)))
+                    stalls.await_all()
+                    before = c.status(2)["mount"]["waiting"]
+                    readers[i].begin(function, fds[i], *arguments)
+                    wait_until(lambda: c.status(2)["mount"]["waiting"] > before, 20, "the call waits")
+                check(systemd.result() == 8, "systemd did not get the host's copy")
+        results = [reader.result() for reader in readers]
+        check(results == [b"old", 3, b"old" + bytes(6)], "the calls returned %s" % results)
 
 
 @test()

@@ -40,11 +40,12 @@ def allow_stalls(c):
 
 
 class Stalls:
-    """Blocks the notifications for @paths. The calls of start() may wait for the end of the block."""
+    """Blocks the notifications for @paths. The calls of start() may wait for the end of the block.
+    @suffix selects other messages; see stalled_notifications.c."""
 
-    def __init__(self, c, paths):
+    def __init__(self, c, paths, suffix=""):
         self.dir = os.path.join(c.dir, "stalls")
-        self.flags = [os.path.join(self.dir, str(os.stat(path).st_ino)) for path in paths]
+        self.flags = [os.path.join(self.dir, str(os.stat(path).st_ino) + suffix) for path in paths]
         self.threads = ThreadPoolExecutor(len(paths) + 1)
         self.start = self.threads.submit
 
