@@ -14,10 +14,11 @@
 #define QUIET_WAIT_NS (4 * NS_PER_MS)
 #define QUIET_POLL_NS 50000
 #define SWEEP_WAIT_NS (100 * NS_PER_MS)
+#define RAISE_WAIT_NS (500 * NS_PER_MS)
 
 /* A drop that a call waits for. */
 struct job {
-    struct work work; /* its key is the inode number */
+    struct work work; /* its key is the inode number, except with await_raise() */
     struct queue_item item;
     void (*drop)(struct frontend *f, const struct job *job);
     /* Optional; runs where calls are resumed. True: it has submitted another job for the call. */
@@ -44,25 +45,31 @@ struct task {
 
 static void raise_size(struct frontend *f, const struct fs_attr *attr)
 {
+    pages_begin_raise(f->caches.pages, attr->ino);
     if (pages_must_raise(f->caches.pages, attr, true)) {
         kernel_raise_size(&f->inodes, attr->ino, attr->size);
         pages_on_raised(f->caches.pages, attr);
     }
+    pages_end_raise(f->caches.pages, attr->ino);
 }
 
 static void raise_to_reported_size(struct frontend *f, uint64_t ino)
 {
+    pages_begin_raise(f->caches.pages, ino);
     uint64_t size = pages_take_reported_size(f->caches.pages, ino);
     if (size > 0)
         kernel_raise_size(&f->inodes, ino, size);
+    pages_end_raise(f->caches.pages, ino);
 }
 
 static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *attr)
 {
     if (pages_begin_drop(f->caches.pages, ino, attr))
         kernel_drop_pages(&f->inodes, ino, 0, 0);
+    pages_begin_raise(f->caches.pages, ino);
     if (attr && pages_must_extend(f->caches.pages, attr))
         kernel_extend(&f->inodes, ino, attr->size);
+    pages_end_raise(f->caches.pages, ino);
     pages_end_drop(f->caches.pages, ino, attr);
 }
 
@@ -89,10 +96,12 @@ static void drop_range(struct frontend *f, const struct job *job)
 
 static void extend(struct frontend *f, const struct fs_attr *attr)
 {
+    pages_begin_raise(f->caches.pages, attr->ino);
     if (pages_must_extend(f->caches.pages, attr)) {
         kernel_extend(&f->inodes, attr->ino, attr->size);
         pages_on_extended(f->caches.pages, attr->ino, attr->size);
     }
+    pages_end_raise(f->caches.pages, attr->ino);
 }
 
 static void drop_for_write(struct frontend *f, const struct job *job)
@@ -520,6 +529,16 @@ const struct fs_outcome *held_outcome(const struct frontend *f, uint64_t call)
     return NULL;
 }
 
+/* A truncation blocks writeback until its reply, so a notification that waits for a modified page
+ * cannot end. But it has raised the size by then. */
+static void await_raise(struct frontend *f, const struct job *job)
+{
+    uint64_t ino = job->outcome.attr.ino, until_ns = clock_now_ns() + RAISE_WAIT_NS;
+    while (pages_is_raising(f->caches.pages, ino) &&
+           (clock_now_ns() < until_ns || !pages_may_be_dirty(f->caches.pages, ino)))
+        nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
+}
+
 /* Fills in the drop that the reply to a change must wait for. False: there is none. */
 static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
 {
@@ -537,7 +556,8 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
                               clock_now_ns()) == PAGES_DROP_FIRST;
     case CHANGE_TRUNCATES:
         pages_on_truncate(f->caches.pages, attr);
-        return false;
+        job->drop = await_raise;
+        return pages_is_raising(f->caches.pages, attr->ino);
     case CHANGE_WRITES_CACHED:
     case CHANGE_WRITES_BACK:
     case CHANGE_KEEPS_PAGES:
@@ -614,7 +634,8 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
             pages_end_write(f->caches.pages, outcome->attr.ino, false);
         return false;
     }
-    submit(outcome->attr.ino, job);
+    /* A truncation must not queue behind the drops of its file, which can wait for its reply. */
+    submit(job.drop == await_raise ? ~outcome->attr.ino : outcome->attr.ino, job);
     return true;
 }
 

@@ -5,7 +5,7 @@ import contextlib, mmap, operator, os, signal, threading, types
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from cached_files import OLD, Files, grow, readable
+from cached_files import OLD, Files, Stalls, allow_stalls, grow, readable
 from files import PAGE, write
 from harness import check, test, wait_until
 
@@ -42,6 +42,34 @@ def a_sparse_file_shrinks(c):
     files = Files(c, "sparse-smaller")
     for kind in "plain", "cached":
         resize_sparse_file(files, kind, [5])
+
+
+@test(up=False)
+def fstat_does_not_undo_a_concurrent_ftruncate(c):
+    fd, path = Files(allow_stalls(c).up(), "undone").open("plain")
+    grow(path)
+    with Stalls(c, [path], ".size") as stalls:
+        stalls.start(os.fstat, fd)
+        stalls.await_all()
+        truncation = stalls.start(os.ftruncate, fd, 1)
+        wait_until(lambda: os.stat(path).st_size == 1, 10, "the truncation is applied")
+        os.mkdir(c.mnt(1, "later")) # the truncation has its outcome before this change
+    truncation.result()
+    check(readable(fd, None) == 1, "the kernel's size is %d" % readable(fd, None))
+    os.close(fd)
+
+
+@test(up=False)
+def ftruncate_of_a_mapped_file_does_not_wait_for_a_blocked_notification(c):
+    fd, path = Files(allow_stalls(c).up(), "blocked").open("plain")
+    with mmap.mmap(fd, PAGE) as mapping, Stalls(c, [path], ".size") as stalls:
+        grow(path)
+        stalls.start(os.fstat, fd)
+        stalls.await_all()
+        mapping[0] = 1
+        wait_until(stalls.start(os.ftruncate, fd, PAGE).done, 10, "ftruncate returns")
+    check(os.stat(path).st_size == PAGE, "the file was not truncated")
+    os.close(fd)
 
 
 def take_over(c):
