@@ -25,6 +25,7 @@ struct stream_file {
 void stream_files_init(struct stream_files *t, bool has_option, enum service_rules rules)
 {
     *t = (struct stream_files){.has_option = has_option, .rules = rules};
+    t->rate_min = getenv("PAXFS_TEST_SLOW_STREAMS") ? 0 : STREAM_RATE_MIN;
     pthread_mutex_init(&t->lock, NULL);
 }
 
@@ -141,7 +142,7 @@ void stream_files_on_read(struct stream_files *t, uint64_t ino)
 }
 
 static enum stream_role classify(struct stream_file *f, const struct fs_command *write, int flags,
-                                 uint64_t now_ns)
+                                 uint64_t rate_min, uint64_t now_ns)
 {
     if (f->is_core)
         return write->through == f->handle ? STREAM_CORE_WRITE : STREAM_NONE;
@@ -150,7 +151,7 @@ static enum stream_role classify(struct stream_file *f, const struct fs_command 
         return STREAM_NONE;
     }
     uint64_t pause_ns = MIN(now_ns - f->replied_ns, NS_PER_S);
-    uint64_t lead = f->lead - MIN(f->lead, pause_ns * STREAM_RATE_MIN / NS_PER_S);
+    uint64_t lead = f->lead - MIN(f->lead, pause_ns * rate_min / NS_PER_S);
     f->lead = MIN(lead + write->data_size, LEAD_MAX);
     f->next_offset += write->data_size;
     bool is_buffered =
@@ -178,7 +179,7 @@ struct request_stream stream_files_on_write(struct stream_files *t, const struct
     struct stream_file *f = lock_file(t, write->ino);
     if (!f)
         return stream;
-    stream.role = classify(f, write, flags, now_ns);
+    stream.role = classify(f, write, flags, t->rate_min, now_ns);
     stream.service = f->service;
     bool is_known = f->thread == thread;
     pthread_mutex_unlock(&t->lock);

@@ -24,6 +24,7 @@
 struct stream_files {
     pthread_mutex_t lock;
     bool has_option;
+    uint64_t rate_min; /* STREAM_RATE_MIN, or 0 in tests */
     enum service_rules rules;
     struct stream_file *files; /* the open ones; without the option, only core dumps */
     _Atomic uint32_t count;

@@ -1,5 +1,5 @@
 """Which files the mount option `buffered` applies to, and on which hosts and links it works."""
-import contextlib, fcntl, glob, mmap, os, signal, subprocess, sys
+import contextlib, fcntl, glob, itertools, mmap, os, signal, subprocess, sys
 
 import light_member, outages, streams, trees
 from harness import check, skip, test, wait_end, wait_until
@@ -116,11 +116,17 @@ def only_a_file_that_one_plain_descriptor_fills_is_buffered(c):
         judge(late, name)
     check(not wrong, "files are buffered despite: %s" % ", ".join(wrong))
 
+
+@test(up=False)
+def only_a_quick_writer_is_buffered(c):
+    del os.environ["PAXFS_TEST_SLOW_STREAMS"]
+    k = streams.up(c).follower()
     slow, before = Stream(c, k, new_directory(c, k) + "/file"), buffered_writes(c, k)
     slow.start(rate=256 * KIB)
     slow.await_progress(200 * KIB)
     slow.stop()
     check(buffered_writes(c, k) == before, "a slow stream is buffered")
+    slow.sizes = itertools.repeat(128 * KIB) # one short pause between two writes suffices
     wait_until(lambda: reopen(slow, os.O_TRUNC) or slow.is_buffered(), 10, "an emptied file is buffered")
     slow.close()
     slow.check_complete()

@@ -137,7 +137,7 @@ def stranded(c, k, other, parent=""):
     `visible` of the returned bytes."""
     for _ in range(ATTEMPTS):
         stream = buffered_stream(c, k, parent)
-        stream.start()
+        stream.start(16 * MIB, 2 * MIB) # it must outlast a slow isolate()
         stream.await_progress()
         c.isolate(k)
         try:
