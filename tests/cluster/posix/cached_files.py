@@ -31,9 +31,9 @@ def readable(fd, _):
     return struct.unpack("i", fcntl.ioctl(fd, termios.FIONREAD, bytes(4)))[0]
 
 
-def allow_stalls(c):
+def allow_stalls(c, of="notifications"):
     os.makedirs(c.dir, exist_ok=True)
-    library = os.path.join(c.dir, "stalled_notifications.so")
+    library = os.path.join(c.dir, "stalled_%s.so" % of)
     compile_preload(library)
     c.environment = lambda: dict(os.environ, LD_PRELOAD=library, STALLS=os.path.join(c.dir, "stalls"))
     return c
