@@ -24,10 +24,6 @@ static const struct rule {
     {DESCRIPTOR_CACHED, .with = OPENER_USES_URING | KERNEL_LOSES_OFFSET},
     /* With O_DIRECT, older kernels have that fault too. */
     {DESCRIPTOR_CACHED, .with = OPENER_USES_URING | OPEN_O_DIRECT},
-    /* SQLite never uses a page while it is being written or truncated. Measured gain: warm scans
-     * are 9 times as fast. */
-    {DESCRIPTOR_CACHED, .with = FILE_IS_DATABASE | OPEN_READS | OPEN_WRITES,
-     .without = OPEN_O_DIRECT},
     /* Readers must see all of a write or none of it. */
     {DESCRIPTOR_DIRECT, .with = OPEN_WRITES},
     /* The file has nothing to cache, and may be a new log. */

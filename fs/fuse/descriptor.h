@@ -26,8 +26,7 @@ enum descriptor_fact {
     FILE_IS_LOG = 1 << 14,
     OPENER_USES_URING = 1 << 15,
     OPENER_IS_SHELL = 1 << 16,
-    FILE_IS_DATABASE = 1 << 17, /* fs/fuse/sqlite/main_file.h */
-    DESCRIPTOR_ALL_FACTS = (1 << 18) - 1,
+    DESCRIPTOR_ALL_FACTS = (1 << 17) - 1,
 };
 
 enum descriptor_mode {

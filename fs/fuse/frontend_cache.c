@@ -63,8 +63,6 @@ struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_n
         return life;
     if (fs_attr_is_sparse(attr) && pages_may_be_dirty(f->caches.pages, attr->ino))
         return life; /* st_blocks can change without a request */
-    if (locked_has_lost(f->locked, attr->ino))
-        return life; /* the former owner must not reach the cached pages without a request */
     /* An invalidation by name would miss an inode that also has an unrecorded name. */
     if (S_ISDIR(attr->mode) ? has_alias(f, attr->ino) : attr->nlink != 1)
         return life;

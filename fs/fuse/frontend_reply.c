@@ -247,16 +247,12 @@ static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_
 }
 
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                                uint16_t opener, bool is_database)
+                                uint16_t opener)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
-    /* A write is in the page cache until it is refused, and no successor may read it there. */
-    is_database = is_database && !locked_has_lost(f->locked, attr->ino) &&
-                  pages_admit_database(f->caches.pages, attr, opener);
-    enum descriptor_mode mode =
-        mode_of_open(fuse, flags, facts_of_file(f, attr) | (is_database ? FILE_IS_DATABASE : 0));
+    enum descriptor_mode mode = mode_of_open(fuse, flags, facts_of_file(f, attr));
     file.direct_io = mode != DESCRIPTOR_CACHED;
     if (mode == DESCRIPTOR_PARALLEL)
         device_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
@@ -301,7 +297,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
-    struct fuse_file_info file = open_file(fuse, attr, flags, opener, false);
+    struct fuse_file_info file = open_file(fuse, attr, flags, opener);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
         close_file(f, attr->ino, file.fh, flags);
         inode_refs_put(f->config.inodes, f->mount, attr->ino, 1);

@@ -31,7 +31,7 @@ enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_fact
 /* Opens the regular file @attr. The reply must be the next one of this thread. If it fails, call
  * close_file(). */
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                                uint16_t opener, bool is_database);
+                                uint16_t opener);
 /* Undoes open_file(), at a RELEASE or if the reply did not reach the kernel. */
 void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags);
 /* Returns the service to record in a handle that is opened with @flags. The writeback of a mapping

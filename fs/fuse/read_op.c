@@ -104,7 +104,6 @@ static void reply_error(fuse_req_t fuse, int error)
     case EACCES:
         fuse_reply_err(fuse, -error);
         return;
-    case ENOLCK:  /* the descriptor has lost its lock */
     case EREMOTE: /* a stale read does not wait for other hosts */
         fuse_reply_err(fuse, EIO);
         return;

@@ -31,7 +31,6 @@ struct found {
     uint64_t buffered_ino;   /* a file whose buffered writes it may lack; 0: none */
     bool needs_index;        /* the result is valid only after a read index */
     bool has_hole;           /* the reply would report a hole */
-    bool is_database;        /* of an OPEN: fs/fuse/sqlite/main_file.h */
     bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
     struct read_spans spans; /* of file data on a light member */
     union {

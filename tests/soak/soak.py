@@ -13,7 +13,6 @@ from reports import metric
 from snapshots import snapshot, snapshot_names
 from soak_programs import CommandFailed, Copy, Git, Log, Sqlite, SqliteWal, TopLog, Upload, shell
 from soak_resources import Resources, processor_seconds
-from sqlite_users import requests
 from streams import buffered_writes
 from trees import MIB
 from watchers import CREATED, Inotifywait
@@ -26,7 +25,6 @@ DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per mem
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
 MIRROR_MIB = 16
-SCANS = 50 # without the page cache, each scan of a database needs at least one READ
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
@@ -147,9 +145,9 @@ class Soak:
         self.cold = light_member.create(c, "cold", COLD_MIB * MIB)
         top = self._top(SURVIVOR)
         os.mkdir(top)
-        self.wal, self.top_log, self.upload = SqliteWal(top), TopLog(top), Upload(top, os.path.join(c.dir, "uploads"))
+        self.top_log, self.upload = TopLog(top), Upload(top, os.path.join(c.dir, "uploads"))
         self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources")),
-                         self.wal, self.top_log, self.upload]
+                         SqliteWal(top), self.top_log, self.upload]
         self._fill_mirror()
         self.resources = Resources(c, SURVIVOR)
 
@@ -242,10 +240,6 @@ class Soak:
                 program.step([top])
             self.fast_paths[name].append(int(counter(c, SURVIVOR) - before))
             program.verify(self._top(c.members()[-1]))
-        self.wal.scan_main_file(top, 1) # its checkpoint reads the frames
-        before = requests(c, SURVIVOR, "read")
-        self.wal.scan_main_file(top, SCANS)
-        self.fast_paths["cached scans in WAL mode"].append(max(0, SCANS - (requests(c, SURVIVOR, "read") - before)))
 
     def _stepper(self, program, round_):
         """Returns a function that runs one step of @program, and checks the result, often on another host."""

@@ -137,7 +137,7 @@ class SqliteWal(Sqlite):
         check(found == " ".join(wanted).split(), "%s: SQLite prints %s instead of %s" % (directory, found, wanted))
 
     def _scan(self, version):
-        """It empties SQLite's own cache first, so that it reads from the kernel's."""
+        """It empties SQLite's own cache first, so that it reads the files."""
         return self.SCAN, str(sum(range(version + 1)[-self.ROWS:]))
 
     def write(self, directory, version):
@@ -148,9 +148,6 @@ class SqliteWal(Sqlite):
         if version % self.STEPS_PER_REMOVAL == 0:
             script += [(".dbconfig no_ckpt_on_close off", "no_ckpt_on_close off")]
         self._expect(directory, script)
-
-    def scan_main_file(self, top, count):
-        self._expect(self.directory(top), [self.CHECKPOINT] + [self._scan(self.returned)] * count)
 
 
 class Log(Program):

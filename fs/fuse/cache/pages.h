@@ -81,10 +81,6 @@ void pages_on_forget(struct page_table *t, uint64_t ino);
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
 /* After pages_on_fill(): the data comes from a READ, not from a write. */
 void pages_on_read_request(struct page_table *t, uint64_t ino);
-/* Before pages_on_open(): @service opens a database with O_RDWR. False: the descriptor must not be
- * cached, because those of another service are. pages_on_fault() ignores a database. */
-bool pages_admit_database(struct page_table *t, const struct fs_attr *attr, uint16_t service);
-bool pages_is_database(struct page_table *t, uint64_t ino);
 /* After pages_on_fill(): @size bytes are filled through an O_RDWR descriptor, as by a mapping. */
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size);
 /* A drop could write many modified pages, and the file has no read-only descriptor. */

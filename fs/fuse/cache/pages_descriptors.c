@@ -59,7 +59,6 @@ void pages_on_release(struct page_table *t, uint64_t ino, int flags)
         f->readers -= f->readers > 0 && (flags & O_ACCMODE) != O_WRONLY;
         f->writers -= f->writers > 0 && (flags & O_ACCMODE) == O_WRONLY;
         f->mappers -= f->mappers > 0 && (flags & O_ACCMODE) == O_RDWR;
-        f->is_database &= f->mappers > 0;
         if (f->mappers == 0)
             old_pages_on_unmapped(&f->pages);
         pages_remove_if_unused(t, f);
@@ -94,28 +93,11 @@ void pages_on_read_request(struct page_table *t, uint64_t ino)
     pages_find_or_add(t, ino)->is_refilled = true;
 }
 
-bool pages_admit_database(struct page_table *t, const struct fs_attr *attr, uint16_t service)
-{
-    LOCK_UNTIL_RETURN(t);
-    struct file *f = pages_find_or_add(t, attr->ino);
-    if (!f->is_database)
-        f->database_user = service;
-    f->is_database = true;
-    return f->database_user == service;
-}
-
-bool pages_is_database(struct page_table *t, uint64_t ino)
-{
-    LOCK_UNTIL_RETURN(t);
-    const struct file *f = pages_find_entry(t, ino);
-    return f && f->is_database;
-}
-
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, ino);
-    if (f && may_be_mapped(f) && !f->is_database)
+    if (f && may_be_mapped(f))
         old_pages_on_fault(&f->pages, size);
 }
 

@@ -48,10 +48,8 @@ struct file {
     uint32_t readers, mappers; /* readable, and of these O_RDWR */
     uint32_t writers;          /* O_WRONLY */
     uint16_t mapper;           /* the service that opened all O_RDWR ones, or 0 */
-    uint16_t database_user;    /* with is_database: the service whose O_RDWR ones are cached */
     bool is_inherited;         /* others from before a takeover may be open */
     bool is_cached;            /* reads depend on the kernel's size */
-    bool is_database;          /* reads through O_RDWR are no sign of a mapping */
     pid_t reader;              /* the last thread that read */
     uint64_t reader_ns, other_reader_ns;
 };

@@ -4,11 +4,9 @@
 
 #include "fs/fuse/sqlite/main_file.h"
 
-static bool is_database(const struct frontend *f, struct look *look, uint64_t ino)
+static bool is_database(struct look *look, uint64_t ino)
 {
     struct fs_attr attr;
-    if (pages_is_database(f->caches.pages, ino))
-        return true;
     if (look_begin(look) < 0)
         return false;
     bool is = store_getattr(look->both, ino, &attr) == 0 && sqlite_is_main_file(look->both, &attr);
@@ -27,5 +25,5 @@ bool write_locks_no_page(const struct call *c, struct look *look)
     if (end % page_size != 0 || c->u.change.size < page_size)
         return false;
     return end <= pages_least_size(c->frontend->caches.pages, c->u.change.ino) ||
-           is_database(c->frontend, look, c->u.change.ino);
+           is_database(look, c->u.change.ino);
 }

@@ -14,7 +14,6 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/sqlite/frames.h"
-#include "fs/fuse/sqlite/main_file.h"
 #include "fs/store/space.h"
 
 /* ---- lookup, attributes ---- */
@@ -79,11 +78,6 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     if (found->error == 0 && frontend_cache_is_blocked(f, op->ino, fuse_req_ctx(op->fuse)->pid) &&
         !read_op_is_claimed(op, reader, &found->set, &by))
         frontend_cache_revalidate(f, op->ino, reader);
-    /* This request is the only one that precedes a read of cached pages. */
-    if (found->error == 0 && op->through && locked_look(f->locked, op->ino, op->through).is_lost &&
-        (pages_is_database(f->caches.pages, op->ino) ||
-         sqlite_is_main_file(reader, &found->u.attr)))
-        found->error = -ENOLCK;
     found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
     /* tar --sparse does not read a file without blocks, even if a mapping has modified it. The
      * kernel must not cache the estimate, because a program that opens the file gets the exact
@@ -122,8 +116,6 @@ static void look_at_opened(const struct read_op *op, struct store_reader *reader
                            struct found *found)
 {
     found->error = store_getattr(reader, op->ino, &found->u.attr);
-    found->is_database = found->error == 0 && (op->open_flags & (O_ACCMODE | O_DIRECT)) == O_RDWR &&
-                         sqlite_is_main_file(reader, &found->u.attr);
 }
 
 /* The kernel keeps the listing of a directory that has not changed since it was read. */
@@ -152,8 +144,7 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         return;
     }
     struct fuse_file_info file =
-        open_file(op->fuse, &found->u.attr, op->open_flags,
-                  opener_service(op->fuse, op->open_flags), found->is_database);
+        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)

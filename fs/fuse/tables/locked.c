@@ -216,17 +216,6 @@ void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle)
     }
 }
 
-bool locked_has_lost(struct locked *l, uint64_t ino)
-{
-    if (atomic_load(&l->count) == 0)
-        return false;
-    LOCK_UNTIL_RETURN(l);
-    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
-        if (e->is->is_lost)
-            return true;
-    return false;
-}
-
 bool locked_has_owner(struct locked *l, uint64_t ino, uint64_t owner)
 {
     LOCK_UNTIL_RETURN(l);

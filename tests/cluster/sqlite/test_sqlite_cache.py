@@ -1,13 +1,15 @@
-"""The main file of an SQLite database uses the page cache."""
-import errno, fcntl, itertools, mmap, os, shutil, signal
+"""The page cache shows SQLite neither a refused write nor an overwritten page."""
+import contextlib, fcntl, itertools, mmap, os, shutil, signal, sqlite3
 
-import light_member, outages
-from harness import PAXFS, check, run, skip, test, wait_until
+import light_member, outages, trees
+from cached_files import Stalls, allow_stalls
+from harness import PAXFS, check, run, skip, test
 from kernels import kernel, system
 from services import Services
-from sqlite_users import connect, requests
+from sqlite_users import connect
 
-ROWS = 40000 # about 3,000 pages
+ROWS = 4000 # about 300 pages
+MAPPED = 1 << 30
 
 
 def create(c, pragma):
@@ -18,33 +20,16 @@ def create(c, pragma):
     return shutil.copy(os.path.join(c.dir, "db"), c.mnt(2, "d"))
 
 
-def check_scans(c, db, total):
-    def is_cached():
-        os.stat(c.mnt(2, "d/db"))
-        before = requests(c, 2, "read", "getattr")
-        check(db.execute("SELECT sum(number) FROM t").fetchall() == [(total,)], "a scan has a wrong result")
-        return requests(c, 2, "read", "getattr") - before <= 100
-    wait_until(is_cached, 20, "a scan takes at most 100 requests")
+def need_direct_descriptors():
+    if kernel() < (6, 6):
+        skip("needs direct O_RDWR descriptors (Linux 6.6)")
 
 
-@test()
-def cached_scans_see_the_commits_of_other_hosts(c):
-    with connect(create(c, "auto_vacuum = FULL")) as here, connect(c.mnt(3, "d/db")) as there:
-        check_scans(c, here, ROWS)
-        for number, writer in enumerate((there, here, there), 1):
-            writer.execute("UPDATE t SET number = 2 WHERE rowid = ?", (number * 100,))
-            check_scans(c, here, ROWS + number)
-        there.execute("DELETE FROM t WHERE rowid > ?", (ROWS - 100,)) # shrinks the file
-        check_scans(c, here, ROWS + 3 - 100)
-
-
-@test()
-def scans_are_cached_again_after_a_checkpoint(c):
-    with connect(create(c, "journal_mode = WAL")) as db:
-        check_scans(c, db, ROWS)
-        db.executescript("UPDATE t SET number = 2 WHERE rowid = 100; PRAGMA wal_checkpoint")
-        check(db.execute("SELECT count(*) FROM t").fetchall() == [(ROWS,)], "a scan has a wrong result")
-        check_scans(c, db, ROWS + 1)
+def cache_writes(c, **settings):
+    """Restarts n2 so that O_RDWR uses the page cache, as before Linux 6.6. Its notifications can be stalled."""
+    stalling, old = allow_stalls(c).environment(), system(c, no_mmap=1, **settings)
+    c.stop(2)
+    c.start(2, env={**stalling, **old, "LD_PRELOAD": old["LD_PRELOAD"] + " " + stalling["LD_PRELOAD"]})
 
 
 def refill(path, offset):
@@ -78,6 +63,7 @@ def read_ahead_does_not_undo_a_written_page(c):
 @test()
 def written_pages_survive_restarts(c):
     outages.need_takeover()
+    cache_writes(c)
     path = create(c, "page_size = %d" % mmap.PAGESIZE)
 
     def during_restarts():
@@ -89,8 +75,7 @@ def written_pages_survive_restarts(c):
 
 @test()
 def before_linux_6_6_read_ahead_undoes_no_whole_page_of_any_file(c):
-    c.stop(2)
-    c.start(2, env=system(c, no_mmap=1, no_resend=1))
+    cache_writes(c, no_resend=1)
     with open(c.mnt(2, "file"), "w+b", 0) as f:
         f.truncate(1 << 20)
         f.write(b"a part of a page, which stays locked")
@@ -99,45 +84,75 @@ def before_linux_6_6_read_ahead_undoes_no_whole_page_of_any_file(c):
 
 @test()
 def read_ahead_does_not_undo_a_small_written_page(c):
-    if kernel() < (6, 6):
-        skip("needs direct O_RDWR descriptors (Linux 6.6)")
+    need_direct_descriptors()
     check_written_pages(create(c, "page_size = 2048"), 2048)
 
 
 @test()
-def cached_reads_fail_after_the_lock_is_lost(c):
-    path = create(c, "journal_mode = WAL")
-    with Services() as services:
-        process = services.new().process()
-        fd = process.call(os.open, path, os.O_RDWR)
-        process.call(fcntl.lockf, fd, fcntl.LOCK_SH)
-        process.call(os.pread, fd, 1, 0)
-        run(PAXFS, "locks", "--break", path)
-        wait_until(lambda: process.errno(os.pread, fd, 1, 0) == errno.EIO, 10, "a cached read fails")
-        with open(path, "rb", 0) as other: # its reads would keep the attributes cached
-            for _ in range(200):
-                check(os.pread(other.fileno(), 6, 0) == b"SQLite", "another descriptor cannot read")
-                check(process.errno(os.pread, fd, 1, 0) == errno.EIO, "a cached read succeeds again")
+def a_cached_write_that_waits_for_a_drop_is_not_repeated_after_a_crash(c):
+    outages.need_takeover()
+    cache_writes(c)
+    path, later = c.mnt(2, "file"), b"L" * mmap.PAGESIZE
+    with open(path, "w+b", 0) as here, open(c.mnt(3, "file"), "r+b", 0) as there:
+        here.truncate(mmap.PAGESIZE)
+        here.read(1)
+        with Stalls(c, [path]) as stalls:
+            write = stalls.start(os.pwrite, here.fileno(), b"E" * mmap.PAGESIZE, 0)
+            stalls.await_all()
+            check(there.read(1) == b"E", "the write is not applied")
+            os.pwrite(there.fileno(), later, 0)
+            os.mkdir(c.mnt(2, "d")) # lets the session forget the outcome of the write
+            check(not write.done(), "the write does not wait for the drop")
+            os.kill(c.pid(2), signal.SIGKILL)
+        check(write.result() == mmap.PAGESIZE, "the write is short")
+    for k in 2, 3:
+        check(trees.read(c.mnt(k, "file")) == later, "the write has replaced a later one")
+
+
+@test(up=False)
+def a_read_does_not_undo_a_checkpoint_after_vacuum_has_lowered_the_page_size(c):
+    need_direct_descriptors()
+    allow_stalls(c, "writes").up()
+    path = create(c, "page_size = %d" % mmap.PAGESIZE)
+    with open(path, "rb", 0) as reader, connect(path) as db, connect(path) as other:
+        db.executescript("""DELETE FROM t WHERE rowid > 1; PRAGMA page_size = 2048; VACUUM;
+            CREATE TABLE u AS SELECT zeroblob(65536); PRAGMA journal_mode = WAL; PRAGMA mmap_size = %d;
+            SELECT * FROM t; PRAGMA user_version = 1; UPDATE t SET number = 2""" % MAPPED)
+        # This query keeps the checkpoint from truncating the file, which would drop its pages.
+        other.executescript("BEGIN; SELECT * FROM t")
+        db.execute("INSERT INTO u VALUES (1)")
+        reader.read(1)
+        with Stalls(c, [path]) as stalls:
+            checkpoint = stalls.start(db.executescript, "PRAGMA wal_checkpoint")
+            stalls.await_all()
+            stalls.complete(reader.read, 1) # the header's write has changed the mtime, so this refills the page
+        checkpoint.result()
+        check(db.execute("SELECT number FROM t").fetchall() == [(2,)], "the commit is missing")
+
+
+connections = {}
+
+
+def execute(path, *statements):
+    """Uses one connection in each process. Returns the rows of the last statement."""
+    if path not in connections:
+        connections[path] = sqlite3.connect(path, isolation_level=None)
+    return [connections[path].execute(statement).fetchall() for statement in statements][-1]
 
 
 @test()
-def a_possible_successor_on_the_same_host_does_not_read_the_cache(c):
-    if kernel() < (6, 6):
-        skip("needs direct O_RDWR descriptors (Linux 6.6)")
-    path = create(c, "journal_mode = WAL")
-
-    def is_direct(process):
-        fd, before = process.call(os.open, path, os.O_RDWR), requests(c, 2, "read")
-        for _ in range(50):
-            process.call(os.pread, fd, 1, 0)
-        return requests(c, 2, "read") - before >= 50
+def a_successor_on_the_same_host_does_not_read_a_refused_write(c):
+    need_direct_descriptors()
+    path = create(c, "page_size = %d" % mmap.PAGESIZE)
+    update, query = "UPDATE t SET number = %d WHERE rowid = 1", "SELECT number FROM t WHERE rowid = 1"
     with Services() as services:
-        service = services.new()
-        first = service.process()
-        check(not is_direct(first) and not is_direct(service.process()), "the first service is not cached")
-        check(is_direct(services.new().process()), "a second service is cached")
-        fd = first.call(os.open, path, os.O_RDWR)
-        first.call(fcntl.lockf, fd, fcntl.LOCK_SH)
+        old, successor = services.new().process(), services.new().process()
+        # With these settings, the next update writes only the page of its row.
+        old.call(execute, path, "PRAGMA locking_mode = EXCLUSIVE", "PRAGMA journal_mode = OFF", update % 2)
         run(PAXFS, "locks", "--break", path)
-        wait_until(lambda: first.errno(os.pread, fd, 1, 0) == errno.EIO, 10, "the lock is lost")
-        check(is_direct(service.process()), "a successor is cached")
+        successor.call(execute, path, "PRAGMA mmap_size = %d" % MAPPED, "BEGIN")
+        check(successor.call(execute, path, query) == [(2,)], "the successor lacks a commit")
+        with contextlib.suppress(sqlite3.OperationalError):
+            old.call(execute, path, update % 3)
+            check(False, "the old instance has committed")
+        check(successor.call(execute, path, query) == [(2,)], "the successor reads the refused write")

@@ -20,9 +20,7 @@ static bool should_be_direct(unsigned facts)
     bool is_useful = may_be_shipped || facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK);
     bool breaks_mmap = facts & OPEN_READS && !(facts & KERNEL_MAPS_DIRECT);
     bool breaks_uring = loses_offset || has_all(facts, OPENER_USES_URING | OPEN_O_DIRECT);
-    bool is_sqlite =
-        has_all(facts, FILE_IS_DATABASE | OPEN_READS | OPEN_WRITES) && !(facts & OPEN_O_DIRECT);
-    return is_forced || (is_useful && !is_sqlite && !breaks_mmap && !breaks_uring);
+    return is_forced || (is_useful && !breaks_mmap && !breaks_uring);
 }
 
 static enum descriptor_mode expected_mode(unsigned facts)
