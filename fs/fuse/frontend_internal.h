@@ -128,7 +128,8 @@ struct sqlite_state {
     uint64_t admitted;            /* their number so far */
     struct call *delayed;         /* those that are not submitted yet, linked by `later` */
     _Atomic uint64_t expiry_slot; /* the highest one proposed to end this host's session */
-    struct latecomer *latecomers; /* under calls.lock */
+    struct opener *openers;       /* under calls.lock */
+    uint64_t inherited_handle;    /* the last handle number of the previous daemons */
 };
 
 /* The waits for closes (fs/fuse/locks/frontend_closes.h). */

@@ -226,6 +226,7 @@ static void begin_numbers(struct frontend *f)
     f->handles = kept ? &kept->handles : &own_handles;
     if (!f->config.resumes)
         atomic_fetch_add(mounts, 1);
+    f->sqlite.inherited_handle = atomic_load(f->handles);
     /* Revoked locks outlive a reboot, and their handles must not be taken for new ones. */
     if (atomic_load(f->handles) == 0)
         atomic_store(f->handles, HANDLE_NUMBER(clock_wall_ns() / 1000) / 2);

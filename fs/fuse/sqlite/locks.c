@@ -194,52 +194,83 @@ void sqlite_locks_on_granted(struct frontend *f, uint64_t ino, const struct fs_l
 
 /* SQLite rebuilds FILE-shm only if F_GETLK finds no open lock. If it has found another host's, its
  * request must fail even if that lock has just ended, because a failed host leaves an outdated
- * index. SQLite then starts again. The entry holds such an owner between its two calls. */
-struct latecomer {
-    struct latecomer *next;
+ * index. SQLite then starts again. The entry holds such a late owner between its two calls.
+ *
+ * The tests that a previous daemon has answered are unknown. The owner of an inherited descriptor
+ * therefore counts as late until it has an entry. */
+struct opener {
+    struct opener *next;
     uint64_t handle, owner;
+    bool is_late;
 };
 
-/* With @owner 0, it forgets all owners. Returns whether there was an entry. */
-static bool forget_latecomer(struct frontend *f, uint64_t handle, uint64_t owner)
+static bool is_inherited(const struct frontend *f, uint64_t handle)
 {
-    bool is_found = false;
-    LOCK_UNTIL_RETURN(&f->calls);
-    for (struct latecomer **at = &f->sqlite.latecomers, *l; (l = *at);) {
-        if (l->handle == handle && (owner == 0 || l->owner == owner)) {
-            *at = l->next;
-            free(l);
-            is_found = true;
-        } else {
-            at = &l->next;
-        }
-    }
-    return is_found;
+    return HANDLE_NUMBER(handle) <= f->sqlite.inherited_handle;
 }
 
-static void note_latecomer(struct frontend *f, const struct fs_lock *asked,
-                           const struct lock *found)
+/* Sets whether the owner of @lock is late. Returns the previous value, or @presumed without one. */
+static bool exchange_late(struct frontend *f, const struct fs_lock *lock, bool is_late,
+                          bool presumed)
 {
-    (void)forget_latecomer(f, asked->handle, asked->owner);
-    if (found->node == f->config.node_id || !(found->as.flags & FS_LOCK_ONE_HOST))
-        return;
-    struct latecomer *l = malloc(sizeof *l);
-    ASSERT(l); /* without the entry, commits could be lost */
-    *l = (struct latecomer){.handle = asked->handle, .owner = asked->owner};
     LOCK_UNTIL_RETURN(&f->calls);
-    LL_PREPEND(f->sqlite.latecomers, l);
+    struct opener *o = f->sqlite.openers;
+    while (o && (o->handle != lock->handle || o->owner != lock->owner))
+        o = o->next;
+    bool was_late = o ? o->is_late : presumed;
+    if (o) {
+        o->is_late = is_late;
+    } else if (is_late || is_inherited(f, lock->handle)) {
+        o = malloc(sizeof *o);
+        ASSERT(o); /* without the entry, commits could be lost */
+        *o = (struct opener){.handle = lock->handle, .owner = lock->owner, .is_late = is_late};
+        LL_PREPEND(f->sqlite.openers, o);
+    }
+    return was_late;
+}
+
+static void note_test(struct frontend *f, const struct fs_lock *asked, const struct lock *found)
+{
+    bool is_late = found->node != f->config.node_id && (found->as.flags & FS_LOCK_ONE_HOST);
+    (void)exchange_late(f, asked, is_late, false);
+}
+
+/* A descriptor that already has a lock has rebuilt the index, or has been admitted. */
+static bool must_test_again(const struct call *c)
+{
+    struct frontend *f = c->frontend;
+    const struct fs_lock *lock = &c->u.lock.as;
+    if (!c->u.lock.is_memorys || lock->start != SQLITE_OPEN_BYTE)
+        return false;
+    bool presumed = is_inherited(f, lock->handle) &&
+                    locked_look(f->locked, c->u.lock.ino, lock->handle).epoch == 0;
+    return exchange_late(f, lock, false, presumed) &&
+           !(lock->flags & FS_LOCK_WAIT); /* SQLite does not wait for this lock */
+}
+
+static void forget_openers(struct frontend *f, uint64_t handle)
+{
+    LOCK_UNTIL_RETURN(&f->calls);
+    for (struct opener **at = &f->sqlite.openers, *o; (o = *at);) {
+        if (o->handle == handle) {
+            *at = o->next;
+            free(o);
+        } else {
+            at = &o->next;
+        }
+    }
 }
 
 void sqlite_locks_on_release(struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    (void)forget_latecomer(f, handle, 0);
+    forget_openers(f, handle);
     sqlite_frames_on_release(f, ino, handle);
 }
 
 void sqlite_locks_deinit(struct frontend *f)
 {
-    for (struct latecomer *l; (l = f->sqlite.latecomers); free(l))
-        f->sqlite.latecomers = l->next;
+    for (struct opener *o; (o = f->sqlite.openers); free(o))
+        f->sqlite.openers = o->next;
 }
 
 /* ---- replicated requests ---- */
@@ -299,13 +330,13 @@ bool sqlite_locks_admit(struct call *c)
 {
     struct frontend *f = c->frontend;
     const struct frontend_backend *backend = &f->config.backend;
-    if (c->u.lock.is_memorys && forget_latecomer(f, c->u.lock.as.handle, c->u.lock.as.owner) &&
-        !(c->u.lock.as.flags & FS_LOCK_WAIT)) { /* SQLite does not wait for this lock */
+    if (c->u.lock.is_repeat && backend->has_heir(backend->context, c->request.call))
+        return true;
+    if (must_test_again(c)) {
         refuse(c, EAGAIN);
         return false;
     }
-    if (sqlite_lock_mask(&c->u.lock.as) == 0 ||
-        (c->u.lock.is_repeat && backend->has_heir(backend->context, c->request.call)))
+    if (sqlite_lock_mask(&c->u.lock.as) == 0)
         return true;
     pthread_mutex_lock(&f->calls.lock);
     f->sqlite.admitted++;
@@ -366,7 +397,7 @@ void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *a
                        struct lock *found)
 {
     if (asked->start == SQLITE_OPEN_BYTE)
-        note_latecomer(f, asked, found);
+        note_test(f, asked, found);
     struct local_locks other = locked_find_local(f->locked, ino, as_local(asked));
     struct lock l = {.node = f->config.node_id};
     while (take_range(&other, &l.as))

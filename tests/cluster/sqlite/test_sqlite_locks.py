@@ -94,6 +94,23 @@ def an_opener_that_has_seen_another_host_starts_again(c):
         second.lock(F_RDLCK, OPEN_BYTE)
 
 
+@test()
+def a_restart_of_the_daemon_does_not_admit_a_late_opener(c):
+    outages.need_takeover()
+    os.mkdir(c.mnt(1, "other"))
+    with Services() as services:
+        first, late, tester = User(c, 1, services), *(User(c, 2, services, is_open=False) for _ in range(2))
+        rebuilder = User(c, 2, services, is_open=False, directory="other")
+        rebuilder.lock(F_WRLCK, OPEN_BYTE)
+        check(late.process.call(conflict, late.fd, F_WRLCK, OPEN_BYTE, 1), "F_GETLK misses the open lock")
+        first.process.end()
+        outages.restart(c, 2, signal.SIGKILL)
+        check(late.errno(F_RDLCK, OPEN_BYTE) == errno.EAGAIN, "the opener has joined a host that is gone")
+        check(not tester.process.call(conflict, tester.fd, F_WRLCK, OPEN_BYTE, 1), "a lock is left")
+        for user in rebuilder, tester, late, User(c, 2, services, is_open=False):
+            user.lock(F_RDLCK, OPEN_BYTE)
+
+
 def probe_files(directory, count):
     for number in range(count):
         with open(os.path.join(directory, str(number)), "w") as f:
