@@ -91,7 +91,10 @@ struct event {
         } message;
         struct command *submit; /* borrowed; node == own id; never refused if fewer than SUBMITS_MAX
                                    are undecided (the caller counts) */
-        uint64_t read;
+        struct { /* EVENT_READ */
+            uint64_t read;
+            bool is_probe; /* for the driver: no reader will wait for the store */
+        };
         struct {                  /* EVENT_TICK */
             uint32_t log_percent; /* on an arbiter: the used part of its log */
             uint32_t user_reads;  /* since the previous tick, with or without a lease */

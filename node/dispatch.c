@@ -220,6 +220,7 @@ static void on_tick(uv_timer_t *handle)
         {buffer_inquiry_tick, PART(recalls.inquiry), WITH_CORE},
         {returned_tick, PART(returned), WITH_CORE},
         {returned_continue, PART(returned), ALWAYS},
+        {absence_tick, PART(absence), WITH_CORE},
         {permit_tick, PART(permit), WITH_CORE},
         {tick_ahead, PART(host), WITH_CORE},
         {flush_core, PART(host), WITH_CORE},

@@ -23,6 +23,7 @@
 #include "node/members/changes.h"
 #include "node/members/comeback.h"
 #include "node/members/copies.h"
+#include "node/locks/absence.h"
 #include "node/locks/expiry.h"
 #include "node/members/founding.h"
 #include "node/members/handover.h"
@@ -102,6 +103,7 @@ struct node {
     struct changes changes;
     struct comeback comeback;
     struct copies copies;
+    struct absence absence;
     struct expiry expiry;
     struct founding founding;
     struct handover handover;

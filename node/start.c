@@ -198,6 +198,7 @@ void node_init(struct node *n)
     n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;
     n->tree_snapshot_schedule.host = h;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
+    n->absence.host = h;
     n->quotas.host = n->quota_owners.host = h;
     n->examinations.host = n->traces.host = h;
     n->compactions.host = n->tree_snapshot_requests.host = h;

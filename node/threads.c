@@ -156,7 +156,8 @@ static enum pending_verdict backend_read_verdict(void *context, struct store_rea
                                                  const struct read_set *set)
 {
     struct node *n = context;
-    if (owner_service_lacks_session(&n->quota_owners, reader))
+    if (owner_service_lacks_session(&n->quota_owners, reader) ||
+        absence_risks_expiry(&n->absence, store_read_slot(reader)))
         return PENDING_TOUCHED;
     return reads_verdict(&n->host.reads, reader, set);
 }
@@ -507,13 +508,16 @@ void threads_on_view(void *context, const struct paxos_view *view)
 static uint64_t readable(struct node *n)
 {
     uint64_t applied = store_applied(n->host.store); /* first, so that the check covers this slot */
-    return n->host.is_quarantined || owner_service_await_session(&n->quota_owners) ? 0 : applied;
+    bool must_wait = n->host.is_quarantined || owner_service_await_session(&n->quota_owners) ||
+                     absence_await_barrier(&n->absence, applied);
+    return must_wait ? 0 : applied;
 }
 
 void threads_on_read_ready(void *context, uint64_t read, uint64_t slot)
 {
     struct node *n = context;
     struct host *h = &n->host;
+    absence_on_read_index(&n->absence, read);
     reads_on_index(&h->reads, read, slot, readable(n));
     if (!reads_wait_for_store(&h->reads))
         return;
@@ -582,10 +586,8 @@ static void drain_reads(struct node *n)
 {
     bool must_wait = is_being_founded(n) || clock_pause_is_doubted(clock_now_ns());
     uint64_t number = must_wait ? 0 : reads_gather(&n->host.reads);
-    if (number == 0)
-        return;
-    struct event event = {.kind = EVENT_READ, .read = number};
-    driver_step(n->host.driver, &event);
+    if (number)
+        absence_request_index(&n->absence, number);
 }
 
 static void heed_failure(struct node *n)

@@ -31,6 +31,7 @@ struct driver {
     struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
     struct gathering gathering;
+    uint64_t awaited_read; /* the last unanswered read that is not a probe; 0: none */
     struct lock_pairs pairs;
     struct {         /* the latest lease_ack, while it exceeds edges.ack_limit() */
         uint32_t to; /* 0: there is none */
@@ -309,7 +310,10 @@ static void perform(struct driver *d, const struct effect *e)
         perform_decide(d, &e->decide);
         break;
     case EFFECT_READ_READY:
-        gathering_on_read(&d->gathering, false, d->now_ns);
+        if (d->awaited_read)
+            gathering_on_read(&d->gathering, false, d->now_ns);
+        if (d->awaited_read <= e->read_ready.read)
+            d->awaited_read = 0;
         d->edges.on_read_ready(d->edges.context, e->read_ready.read, e->read_ready.slot);
         break;
     case EFFECT_FETCH: /* the log thread reads behind all appended so far: `after` is kept */
@@ -344,9 +348,10 @@ static void update_delays(struct driver *d, struct event *event)
         d->has_ticked = true;
         gathering_on_tick(&d->gathering);
         event->is_store_idle = is_store_idle(d);
-    } else if (event->kind == EVENT_READ) {
+    } else if (event->kind == EVENT_READ && !event->is_probe) {
         bool has_lease = d->view.role == ROLE_LEADER || d->now_ns < d->view.lease.until_ns;
         gathering_on_read(&d->gathering, has_lease, d->now_ns);
+        d->awaited_read = event->read;
     } else if (event->kind == EVENT_SUBMIT) {
         gathering_on_submit(&d->gathering, event->submit);
     } else if (event->kind == EVENT_INSTALLED) {

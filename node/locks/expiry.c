@@ -6,7 +6,6 @@
 #include "node/members/members.h"
 
 #define PAUSE_NS (2 * NS_PER_S) /* a longer gap between two ticks is a pause */
-#define STALL_NS (60 * NS_PER_S) /* so that freezing a disk for a snapshot costs no lock */
 
 static bool is_same(const struct store_session *a, const struct store_session *b)
 {
@@ -56,7 +55,7 @@ static int read_sessions(struct host *h, struct store_session list[SESSIONS_MAX]
 /* A member whose disk hangs still answers messages, but its programs cannot continue. */
 static bool is_stalled(const struct expiry *e, uint32_t seat, uint64_t timeout_ns)
 {
-    uint64_t limit_ns = timeout_ns > STALL_NS ? timeout_ns : STALL_NS;
+    uint64_t limit_ns = timeout_ns > EXPIRY_STALL_NS ? timeout_ns : EXPIRY_STALL_NS;
     return e->host->peers[seat].stalled_ns > limit_ns &&
            clock_now_ns() - e->own_stall_ns > limit_ns;
 }

@@ -10,6 +10,8 @@
 
 #include "node/host/host.h"
 
+#define EXPIRY_STALL_NS (60 * NS_PER_S) /* so that freezing a disk for a snapshot costs no lock */
+
 struct expiry {
     struct host *host;
     uint64_t leads_since_ns; /* since when this host has led without a pause; 0: not the leader */

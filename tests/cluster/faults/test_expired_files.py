@@ -1,5 +1,5 @@
 """A host's session keeps the deleted files that its programs have open."""
-import errno, os
+import contextlib, errno, os, signal, time
 
 import outages
 from file_changes import write
@@ -99,3 +99,78 @@ def a_file_that_is_created_as_its_host_returns_is_not_freed(c):
             unnamed.begin(os.open, c.mnt(k), os.O_TMPFILE | os.O_RDWR)
             wait_until(lambda: c.status(k)["mount"]["waiting"] >= 2, 10, "the calls wait")
         check_kept(c, other, [(process, process.result()) for process in (named, unnamed)])
+
+
+def submits(c, k):
+    return c.status(k)["memory"]["submits"]
+
+
+def check_late_expiry(c, outage):
+    """Stalled logs keep the expiry undecided while the host returns."""
+    outages.prepare(c.allow_disk_stalls(), write_behind=False)
+    k, leader = c.follower(), c.leader()
+    others = [n for n in c.running() if n != k]
+    write(c.mnt(leader, "file"), b"data")
+    c.check_equal() # a stalled log supplies no missing slots
+    with Services() as services:
+        opener = services.new().process()
+        try:
+            with outage(c, k):
+                for n in others:
+                    c.stall_disk(n)
+                wait_until(lambda: submits(c, leader), outages.EXPIRY_S, "the expiry is submitted")
+            opener.begin(use_and_remove, os.open, (c.mnt(k, "file"), os.O_RDONLY), os.unlink, c.mnt(leader, "file"))
+            wait_until(lambda: submits(c, leader) > 1 or is_held_back(c, k), 20, "the removal or the open waits")
+            check(not outages.expiries(c, k), "the expiry was decided too early")
+            is_early = submits(c, leader) > 1
+        finally:
+            for n in others:
+                c.release_disk(n)
+        await_expiry(c, k)
+        check_kept(c, leader, [(opener, opener.result())])
+        check(not is_early, "the file was opened while the expiry was undecided")
+
+
+def is_held_back(c, k):
+    """A call still waits after 20 reports, although node @k has reached the leader."""
+    return submits(c, k) and all(c.status(k)["mount"]["waiting"] for _ in range(20))
+
+
+@test(up=False)
+def a_late_expiry_frees_no_file_of_a_host_that_was_cut_off(c):
+    check_late_expiry(c, outages.cut)
+
+
+@test(up=False)
+def a_late_expiry_frees_no_file_of_a_host_that_was_paused(c):
+    check_late_expiry(c, outages.pause)
+
+
+@contextlib.contextmanager
+def no_daemon(c, k):
+    pid = c.pid(k)
+    with outages.holder_stopped(c, k):
+        os.kill(pid, signal.SIGKILL)
+        yield
+    wait_until(lambda: c.pid(k) not in (None, pid) and c.status(k), 20, "a new daemon runs on n%d" % k)
+
+
+@test(up=False)
+def a_late_expiry_frees_no_file_of_an_inherited_mount(c):
+    outages.need_takeover()
+    check_late_expiry(c, no_daemon)
+
+
+@test(up=False)
+def an_idle_host_reads_without_a_barrier_even_without_a_lease(c):
+    outages.prepare(c, write_behind=False)
+    k = c.follower()
+    outages.paxfs(c, k, "config", "set", "reads", "majority")
+    outages.paxfs(c, k, "restart")
+
+    def takes_no_slot():
+        before = c.status(k)["slot_applied"]
+        time.sleep(outages.LOCK_TIMEOUT_S + 1)
+        check(not any(os.path.exists(c.mnt(n, "missing")) for n in c.running()), "a file has appeared")
+        return c.status(k)["slot_applied"] == before
+    wait_until(takes_no_slot, 20, "a pause and a lookup on each host take no slot")

@@ -47,6 +47,17 @@ def log_lines_share_transactions_on_every_host(c):
 
 
 @test()
+def log_lines_share_transactions_on_a_host_without_a_lease(c):
+    """Its periodic read indexes (node/locks/absence.h) must not end a batch."""
+    k = c.follower()
+    run(PAXFS, "config", "set", "reads", "majority", "--state", c.state(k))
+    run(PAXFS, "restart", "--state", c.state(k))
+    with claimed_log(c, c.leader(), "d") as log:
+        made, seconds = transactions_during(c, lambda i: log.write(b"x" * 100), 80, 4)
+    check(max(made) <= 2 * (80 / BATCH + seconds / WAIT_S) + 8, "transactions: %s" % made)
+
+
+@test()
 def synchronous_changes_share_transactions_on_the_other_hosts(c):
     run(PAXFS, "ahead", "off", "--state", c.state(2))
     with append_to(c.mnt(2, "log")) as log:
