@@ -191,7 +191,8 @@ int mounts_resume(struct node *n, int fd)
     return start_frontend(n, &m);
 }
 
-/* The end of a mount. frontend_stop() takes up to a second, so it runs outside the loop thread. */
+/* The end of a mount. frontend_stop() takes up to a second, so it runs outside the loop thread.
+ * The next mount and the daemon's stop wait for it. */
 struct unmounting {
     uv_work_t work;
     struct node *node;
@@ -215,7 +216,8 @@ static void frontend_stopped(uv_work_t *work, int status)
     struct unmounting *u = work->data;
     (void)status;
     const struct host *h = &u->node->host;
-    if (u->has_timed_out && h->stop_phase == STOP_NOT && !h->mount.frontend && holding_is_there() &&
+    u->node->unmounting = NULL;
+    if (u->has_timed_out && h->stop_phase == STOP_NOT && !u->next && holding_is_there() &&
         mounted_is_listed(h)) {
         log_event(LOG_WARN,
                   "event=mount_aborted what_to_do=\"disable fs.fuse.default_request_timeout "
@@ -250,8 +252,11 @@ static bool has_long_wait(struct frontend *f)
     return is_long;
 }
 
-static void release(struct node *n, struct mounting *next, void (*done)(struct node *n))
+/* Begins to end the mount, unless that is in progress. */
+static struct unmounting *release(struct node *n)
 {
+    if (n->unmounting)
+        return n->unmounting;
     struct host *h = &n->host;
     struct unmounting *u = calloc(1, sizeof *u);
     ASSERT(u);
@@ -264,13 +269,13 @@ static void release(struct node *n, struct mounting *next, void (*done)(struct n
         frontend_view(u->frontend, &last);
         h->mount.earlier_fence_refusals += last.fence_refusals;
     }
-    u->has_timed_out = u->frontend && !next && !done && has_long_wait(u->frontend);
+    u->has_timed_out = u->frontend && has_long_wait(u->frontend);
     u->node = n;
-    u->next = next;
-    u->done = done;
     u->work.data = u;
     int rc = uv_queue_work(&h->loop, &u->work, stop_frontend, frontend_stopped);
     ASSERT(rc == 0);
+    n->unmounting = u;
+    return u;
 }
 
 /* Mounts or refuses, and frees @m. A mount right after an umount, a lazy one perhaps, may be asked
@@ -281,16 +286,19 @@ static void try_mount(struct node *n, struct mounting *m)
     char error[4200];
     if (h->stop_phase != STOP_NOT) {
         refuse(m, "mount: the daemon is stopping; start it again");
-    } else if (!h->mount.frontend) {
+    } else if (n->unmounting && n->unmounting->next) {
+        refuse(m, "mount: another command is mounting this filesystem; use or bind-mount that "
+                  "mount, or unmount it first");
+    } else if (!h->mount.frontend && !n->unmounting) {
         mount_and_answer(n, m);
-    } else if (frontend_is_mounted(h->mount.frontend)) {
+    } else if (h->mount.frontend && frontend_is_mounted(h->mount.frontend)) {
         snprintf(error, sizeof error,
                  "mount: already mounted on %s; use or bind-mount the existing mount, or unmount "
                  "it first",
                  h->mount.dir);
         refuse(m, error);
     } else {
-        release(n, m, NULL);
+        release(n)->next = m;
     }
 }
 
@@ -325,12 +333,12 @@ void mounts_on_unmounted(struct node *n)
     const struct host *h = &n->host;
     /* The message may be about a former mount. */
     if (h->mount.frontend && frontend_has_ended(h->mount.frontend) && h->stop_phase == STOP_NOT)
-        release(n, NULL, NULL);
+        release(n);
 }
 
 void mounts_release(struct node *n, void (*done)(struct node *n))
 {
     if (n->host.mount.frontend) /* later changes will not invalidate the cached dentries */
         frontend_on_ending(n->host.mount.frontend);
-    release(n, NULL, done);
+    release(n)->done = done;
 }

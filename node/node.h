@@ -122,6 +122,7 @@ struct node {
     struct losses losses;
     struct permit permit;
     int mounts; /* /proc/self/mounts, which tells when it has changed; 0: not open */
+    struct unmounting *unmounting; /* NULL unless a mount is ending */
     struct quarantine quarantine;
     struct repair repair;
     struct reaper reaper;

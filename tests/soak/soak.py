@@ -4,7 +4,7 @@ A program may fail only on a host that has lost its mount (docs/GUARANTEES.md, "
 rules for the single calls."""
 import collections, contextlib, functools, glob, os, random, re, shutil, signal, subprocess, sys, time
 
-import call_ledger, harness, light_member, outages, seeds, soak_stall, trees
+import call_ledger, harness, held_threads, light_member, outages, seeds, trees
 import minority_faults as faults
 from fault_campaign import Round
 from harness import PAXFS, Failed, check, now, run, wait_until
@@ -33,7 +33,7 @@ class SoakCluster(harness.Cluster):
     """Each voter has a small disk, so that its log retains little."""
     def __init__(self, root):
         super().__init__(root)
-        self.stalls = {} # node -> the process of soak_stall.py
+        self.stalls = {} # node -> the process of held_threads.py
 
     def voters(self):
         return sorted(set(self.members()) - set(light_members(self)))
@@ -46,7 +46,7 @@ class SoakCluster(harness.Cluster):
     def stall_disk(self, k):
         threads = map(str.split, run("ps", "-L", "-o", "tid=,comm=", self.pid(k)).output.splitlines())
         [thread] = [words[0] for words in threads if words[1:] == ["log"]]
-        self.stalls[k] = subprocess.Popen([sys.executable, soak_stall.__file__, thread, self.state(k, "wal")],
+        self.stalls[k] = subprocess.Popen([sys.executable, held_threads.__file__, thread, self.state(k, "wal")],
                                           stdout=subprocess.PIPE)
         with self.stalls[k].stdout as output:
             check(output.readline(), "the log of n%d cannot be stalled" % k)

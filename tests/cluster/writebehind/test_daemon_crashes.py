@@ -1,8 +1,10 @@
 """A crash of a daemon alone loses no vote that a returned call depends on."""
 import os, signal
 
+import outages
 from buffer_checks import check_files, check_no_loss_is_reported, others, write_files
 from harness import PAXFS, check, run, test, wait_until
+from held_threads import file_of_call, held
 from kernels import need_resend
 from unconfirmed import Call, check_waiting
 
@@ -97,3 +99,19 @@ def a_daemon_whose_holder_would_exit_with_it_reports_only_synced_votes(c):
     voter = c.leader()
     run(PAXFS, "umount", c.mnt(voter))
     check_calls_wait_for_the_disk(c, voter)
+
+
+@test()
+def a_mount_that_is_made_while_the_previous_one_ends_survives_a_crash(c):
+    def idle_worker():
+        threads = map(int, os.listdir("/proc/%d/task" % c.pid(1)))
+        return next((thread for thread in threads if file_of_call(thread) == "/dev/fuse"), None)
+
+    need_resend()
+    with held(wait_until(idle_worker, 10, "a worker waits for a request")): # the old mount waits a second for it
+        c.mount_with(1, "noexec")
+    wait_until(lambda: "event=unmounted dir=" in c.log(1), 10, "the old mount has ended")
+    with open(c.mnt(1, "file"), "wb", buffering=0) as f:
+        outages.crash_daemon(c, 1)
+        f.write(b"kept")
+    check(os.path.getsize(c.mnt(2, "file")) == 4, "the write is missing")

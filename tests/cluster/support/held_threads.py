@@ -1,10 +1,11 @@
-"""Stalls the log of a daemon until this program is killed: soak_stall.py THREAD_ID DIRECTORY
+"""Holds single threads of a daemon with ptrace.
 
+As a program, it stalls the log of a daemon until it is killed: held_threads.py THREAD_ID DIRECTORY
 Static programs cannot preload stalled_disk.c, so ptrace holds the log thread at its next system call on a file in
 DIRECTORY. A daemon that is killed meanwhile loses its unwritten votes. A line of output reports the start."""
 import contextlib, ctypes, os, signal, sys
 
-PTRACE_SYSCALL, PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_O_TRACESYSGOOD = 24, 0x4206, 0x4207, 1
+PTRACE_DETACH, PTRACE_SYSCALL, PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_O_TRACESYSGOOD = 17, 24, 0x4206, 0x4207, 1
 WAIT_ALL, SYSCALL_STOP = 0x40000000, signal.SIGTRAP | 0x80
 LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -19,6 +20,17 @@ def file_of_call(thread):
     with contextlib.suppress(FileNotFoundError, IndexError), open("/proc/%d/syscall" % thread) as f:
         return os.readlink("/proc/%d/fd/%d" % (thread, int(f.read().split()[1], 16)))
     return ""
+
+
+@contextlib.contextmanager
+def held(thread):
+    ptrace(PTRACE_SEIZE, thread)
+    ptrace(PTRACE_INTERRUPT, thread)
+    os.waitpid(thread, WAIT_ALL)
+    try:
+        yield
+    finally:
+        ptrace(PTRACE_DETACH, thread)
 
 
 def stall(thread, directory):
