@@ -152,12 +152,18 @@ static void backend_count_read(void *context)
     atomic_fetch_add_explicit(&n->host.reads.user_reads, 1, memory_order_relaxed);
 }
 
+static bool backend_doubts_session(void *context, struct store_reader *reader)
+{
+    struct node *n = context;
+    return owner_service_lacks_session(&n->quota_owners, reader) ||
+           absence_risks_expiry(&n->absence, store_read_slot(reader));
+}
+
 static enum pending_verdict backend_read_verdict(void *context, struct store_reader *reader,
                                                  const struct read_set *set)
 {
     struct node *n = context;
-    if (owner_service_lacks_session(&n->quota_owners, reader) ||
-        absence_risks_expiry(&n->absence, store_read_slot(reader)))
+    if (backend_doubts_session(n, reader))
         return PENDING_TOUCHED;
     return reads_verdict(&n->host.reads, reader, set);
 }
@@ -240,6 +246,7 @@ struct frontend_backend threads_backend(struct node *n)
                                      .cancel = backend_cancel,
                                      .read_may_begin = backend_read_may_begin,
                                      .count_read = backend_count_read,
+                                     .doubts_session = backend_doubts_session,
                                      .read_verdict = backend_read_verdict,
                                      .changes_ahead = backend_changes_ahead,
                                      .is_stopped = backend_is_stopped,

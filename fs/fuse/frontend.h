@@ -70,6 +70,9 @@ struct frontend_backend {
     bool (*read_may_begin)(void *context);
     /* Counts a program's read that needs a lease or a read index. May be NULL. */
     void (*count_read)(void *context);
+    /* True if this host's session has ended in the snapshot of @r, or may end for a past absence.
+     * May be NULL. */
+    bool (*doubts_session)(void *context, struct store_reader *r);
     /* After reading from the snapshot of @r, before answering: CLEAR, what was read is as new as
      * this moment; TOUCHED, hand it to wait(); RENEW, take another snapshot and read again. */
     enum pending_verdict (*read_verdict)(void *context, struct store_reader *r,

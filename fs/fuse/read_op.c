@@ -146,6 +146,7 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     if (!c)
         return;
     c->u.read.has_index |= reason == WAIT_READ_INDEX || reason == WAIT_REPAIR;
+    c->u.read.has_old_index = op->has_index && reason != WAIT_READ_INDEX;
     c->u.read.is_stale = false;
     c->u.read.repairs += reason == WAIT_REPAIR;
     c->request.run = read_run;
@@ -555,6 +556,16 @@ static void serve_overdue(const struct read_op *op, struct store_reader *reader)
     }
 }
 
+/* A later wait may have outlasted the session, and only a read index waits for the next one. */
+static bool needs_new_index(const struct read_op *op, struct store_reader *reader)
+{
+    const struct frontend_backend *backend = backend_of(op);
+    if (!op->has_index)
+        return op->is_passed_on;
+    return op->has_old_index && backend->doubts_session &&
+           backend->doubts_session(backend->context, reader);
+}
+
 /* Reader thread. Unless the request waited for a read index, the snapshot may be outdated. */
 static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
@@ -570,7 +581,7 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
             serve_stale(op, reader);
         return;
     }
-    if (op->is_passed_on && !op->has_index) {
+    if (needs_new_index(op, reader)) {
         read_op_serve_later(op);
         return;
     }

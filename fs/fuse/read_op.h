@@ -86,6 +86,7 @@ struct read_op {
     bool accepts_local;         /* the local store suffices, even if it is behind */
     bool is_written_back;       /* it has waited for the modified pages of mappings */
     bool has_index;      /* it has waited for a read index, so any later snapshot is current */
+    bool has_old_index;  /* another wait has followed */
     bool has_slots;      /* it has waited for this host's write-behind changes */
     bool has_fetched;    /* it has waited for chunks that were not cached */
     bool needs_quorum;   /* it fails on a mount that has fallen back */

@@ -7,7 +7,8 @@
 #include "node/engine/clock_pause.h"
 #include "node/locks/expiry.h"
 
-#define PROBE_NS NS_PER_S /* between the read indexes of an idle host without a lease */
+#define PROBE_NS NS_PER_S         /* between the read indexes of an idle host without a lease */
+#define REST_NS  (300 * NS_PER_S) /* between the barriers that no read waits for */
 
 /* The margin allows for the rates of the clocks. */
 static bool reaches_timeout(uint64_t silence_ns, uint64_t timeout_s)
@@ -124,7 +125,8 @@ static void observe(struct absence *a, uint64_t now_ns)
         a->barrier.is_outdated = true;
     }
     if (is_stalled(h)) {
-        a->stalled_slot = h->peers[h->self].stalled_at;
+        if (a->stalled_slot == 0)
+            a->stalled_slot = h->peers[h->self].stalled_at;
         a->barrier.is_outdated = true;
     }
     if (now_ns > READ_LEASE_NS && reads_may_begin(&h->reads))
@@ -140,6 +142,7 @@ void absence_tick(void *absence)
         return;
     if (a->probe.read == 0 && now_ns - a->heard_ns > PROBE_NS)
         request_index(a, ++a->host->reads.number, true);
-    if (a->stalled_slot || reaches_timeout(a->silence_ns, LOCK_TIMEOUT_S_MIN))
+    bool is_rested = a->barrier.sent_ns == 0 || now_ns - a->barrier.sent_ns > REST_NS;
+    if (a->stalled_slot || (is_rested && reaches_timeout(a->silence_ns, LOCK_TIMEOUT_S_MIN)))
         submit_barrier(a);
 }
