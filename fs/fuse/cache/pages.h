@@ -110,7 +110,7 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
                                   enum pages_request request, pid_t thread, uint64_t now_ns);
 /* A reply reports @attr although the other requests wait for a quorum. */
 void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint64_t now_ns);
-/* Such a reply may have voided that to a request from @arrived_ns, and left the kernel *@size. */
+/* Such a reply may have voided that to a request from @arrived_ns. The kernel may have *@size. */
 bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns, uint64_t *size);
 /* Reporting @attr would need a drop. */
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr);

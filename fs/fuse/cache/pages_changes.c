@@ -79,6 +79,7 @@ void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
     struct file *f = pages_find(t, attr->ino);
     if (f) {
         kernel_size_on_lowered(&f->size, attr);
+        f->stale_size = MIN(f->stale_size, attr->size);
         old_pages_on_change(&f->pages);
         pages_share_excess(t, f->ino, 0);
     }

@@ -1,4 +1,6 @@
 /* Decides which notifications must precede an attribute reply or the grant of a lock. */
+#include <sys/param.h>
+
 #include "fs/fuse/cache/pages_internal.h"
 
 /* ---- attributes ---- */
@@ -116,7 +118,7 @@ bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns,
 {
     LOCK_UNTIL_RETURN(t);
     const struct file *f = pages_find_entry(t, ino);
-    *size = f ? f->stale_size : 0;
+    *size = f ? MAX(f->stale_size, f->size.excess) : 0;
     return f && arrived_ns < f->stale_until_ns;
 }
 

@@ -429,7 +429,8 @@ static bool permits_truncation(fuse_req_t fuse, uint64_t ino, bool may_be_rollba
     const struct frontend *f = fuse_req_userdata(fuse);
     const struct frontend_backend *backend = &f->config.backend;
     pid_t thread = fuse_req_ctx(fuse)->pid;
-    if (worker_self()->asked.is_repeat && backend->has_heir(backend->context, call_number(f)))
+    if (worker_self()->asked.is_repeat &&
+        (backend->has_heir(backend->context, call_number(f)) || held_outcome(f, call_number(f))))
         rollback_on_probe(ino, thread); /* the previous daemon has received it */
     return rollback_permits_truncation(ino, thread, may_be_rollback);
 }
