@@ -80,7 +80,8 @@ enum {
     /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file.
      * Administrative commands carry their conditions. The log records the closing of a written
      * file. Members report their incidents, and which members they cannot connect to.
-     * The membership record contains the names of removed members. */
+     * The membership record contains the names of removed members. A write-behind change cannot
+     * undo FS_FOLLOW_CLOCKS. */
     LEVEL_FIFTEENTH = 15, /* version 1.0.0 */
     LEVEL_MARKS = LEVEL_FIFTEENTH,
     LEVEL_FILE_CLAIMS = LEVEL_FIFTEENTH,

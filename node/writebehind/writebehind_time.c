@@ -26,7 +26,8 @@ uint64_t writebehind_next_time(struct writebehind *w)
     uint64_t by_applied_ns = t->slot_ns + (clock_ns - t->slot_clock_ns);
     uint64_t by_proposed_ns = atomic_load(&t->offset_ns) + clock_ns;
     uint64_t now_ns = by_proposed_ns > by_applied_ns ? by_proposed_ns : by_applied_ns;
-    t->last_ns = now_ns > t->last_ns ? now_ns : t->last_ns + 1;
+    bool is_set_back = now_ns + TIME_AHEAD_NS <= t->last_ns; /* offset_ns follows that 2 s late */
+    t->last_ns = now_ns > t->last_ns || is_set_back ? now_ns : t->last_ns + 1;
     return t->last_ns;
 }
 
