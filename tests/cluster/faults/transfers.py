@@ -3,6 +3,7 @@ import os, re
 
 from files import MIB
 from harness import check, wait_until
+from light_hosts import light_members
 
 DISK = 400 * MIB  # the log of so small a disk retains 25 MiB
 COLD_MIB, HOT_MIB = 40, 8
@@ -30,10 +31,11 @@ def outrun_logs(c, victim, other):
     """Rewrites one file until the other nodes' logs lack slots that @victim has not received."""
     write(c.mnt(other, "hot"), HOT_MIB)
     missed = c.status(other)["slot_applied"]
+    sources = set(c.data_hosts()) - set(light_members(c)) - {victim} # a light member's log supplies no slots
 
     def are_collected():
         write(c.mnt(other, "hot"), HOT_MIB)
-        return all(c.status(k)["log"]["slot_first"] > missed for k in c.data_hosts() if k != victim)
+        return all(c.status(k)["log"]["slot_first"] > missed for k in sources)
     wait_until(are_collected, 60, "the logs are collected")
 
 
