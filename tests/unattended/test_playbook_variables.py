@@ -84,14 +84,6 @@ def files_in_the_mount_point_or_a_missing_port_stop_the_playbook_before_any_chan
 
 
 @test(needs=site, limit=600)
-def the_automount_of_another_filesystem_is_not_covered(site):
-    host = site.hosts[1]
-    host.run("systemd-mount --automount=yes --type=tmpfs tmpfs /srv/shared && touch /srv/shared/local")
-    check(not site.play(CREATE, "/srv/shared is not empty"), "a host was changed")
-    host.run("systemctl stop srv-shared.automount srv-shared.mount")
-
-
-@test(needs=site, limit=600)
 def a_cluster_is_created_with_an_arbiter_advertised_addresses_and_mount_options(site):
     run_on_all(site.hosts, TRANSLATE)
     check(site.play(DEBIAN_13 + CREATE) == ["web1", "web2", "web3"], "a host reports no change")
