@@ -100,7 +100,6 @@ class Machine(hosts.Host):
 
     def protect_usr(self):
         """From now on, /usr and /sbin are read-only."""
-        self.await_boot()
         self.run("touch /etc/read-only-usr")
         self.reboot()
         self.run("! touch /usr/local/file && ! touch /sbin/file")
@@ -149,11 +148,13 @@ def quietly(find):
 
 @contextlib.contextmanager
 def powered(count, kind=Machine):
-    """A hosts.Network of machines. Their cgroups are removed even if the test is killed."""
+    """A hosts.Network of booted machines. Their cgroups are removed even if the test is killed."""
     with subprocess.Popen(["unshare", "--mount", "bash", "-c", REMOVE_GROUPS, group_prefix()], stdin=subprocess.PIPE,
                           start_new_session=True) as remover:
         try:
             with hosts.Network(types.SimpleNamespace(dir=scratch_directory() + "/test"), count, kind) as network:
+                for machine in network.hosts:
+                    machine.await_boot()
                 yield network
         except Exception:
             if harness.KEEP:
