@@ -20,6 +20,7 @@ struct apply {
     struct store *s;
     const struct fs_command *c;
     uint64_t slot, time_ns;
+    uint64_t proposed_ns; /* the leader's timestamp of the slot */
     uint64_t author; /* node id */
     uint64_t sequence; /* of the command in the author's session */
     bool has_fenced;   /* this slot has revoked a lock (fs/apply/apply_fence.h) */

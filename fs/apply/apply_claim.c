@@ -132,11 +132,12 @@ int apply_perform_ahead(struct apply *a, struct host_term *t, int (*perform)(str
 }
 
 /* A change that was stamped before the cluster's time was set back must not undo that. */
-static bool advances_time(const struct store *s, uint64_t time_ns)
+static bool advances_time(const struct apply *a, uint64_t time_ns)
 {
+    const struct store *s = a->s;
     bool was_set_back = s->membership.level >= LEVEL_FIFTEENTH && s->membership.clock_from != 0;
     return time_ns > s->meta.time_ns &&
-           !(was_set_back && time_ns - s->meta.time_ns >= TIME_AHEAD_NS);
+           !(was_set_back && time_ns - a->proposed_ns >= TIME_AHEAD_NS);
 }
 
 /* Applies the next change of @t, which it takes from @changes. */
@@ -156,7 +157,7 @@ static int apply_next(const struct apply *a, struct host_term *t, struct cursor 
     int rc = apply_perform_ahead(&ahead, t, perform);
     if (rc == 0)
         t->ahead++;
-    if (rc == 0 && advances_time(a->s, ahead.time_ns))
+    if (rc == 0 && advances_time(a, ahead.time_ns))
         a->s->meta.time_ns = ahead.time_ns;
     return rc;
 }

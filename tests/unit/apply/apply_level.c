@@ -7,6 +7,7 @@
 
 #include "base/cursor.h"
 #include "base/level.h"
+#include "fs/store/claims.h"
 #include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
@@ -209,6 +210,28 @@ Test(apply_level, the_time_is_set_back_to_the_clocks_exactly_once)
         is_notified |= f.changes[i].kind == FS_MTIME_SET && f.changes[i].ino == file;
     cr_expect(is_notified, "a kernel may have cached other data under the same mtime");
     cr_expect(store_fixture_is_sound(&f));
+}
+
+Test(apply_level, old_write_behind_changes_do_not_restore_the_time_in_small_steps)
+{
+    uint64_t now = store_fixture_time(1);
+    store_fixture_raise(&f, LEVEL_FIFTEENTH);
+    uint64_t dir = made(op_mkdir(&f, ROOT, "dir", 0777));
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    (void)time_after(now + 10 * NS_PER_S);
+    cr_assert_eq(follow(now), 0);
+    noops(WINDOW);
+
+    uint8_t change[256], data[512];
+    struct fs_command chmod = {.op = FS_SETATTR, .ino = dir, .set = FS_SET_MODE, .mode = 0700};
+    size_t size = fs_command_encode(&chmod, change, sizeof change);
+    struct fs_command ahead = {.op = FS_AHEAD, .term = f.store->claims->last, .data = data};
+    for (ahead.number = 1; ahead.number <= 3; ahead.number++) {
+        uint64_t time_ns = now + ahead.number * 3 * NS_PER_S;
+        ahead.data_size = (uint32_t)fs_ahead_put(data, 0, sizeof data, time_ns, change, size);
+        cr_assert_eq(error_of(ahead), 0);
+    }
+    cr_expect_lt(store_time_ns(f.store), now + TIME_AHEAD_NS);
 }
 
 /* The command is decided two days after it was submitted. Fails if the invitation's expiry is
