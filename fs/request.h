@@ -100,6 +100,9 @@ struct request {
     struct claimed claimed; /* what it waits for; the caller's, but of a change the node's */
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t result_slot; /* of a synchronous change, or 0 if unknown; set by the node */
+    /* The slot that executed the change, or the first one that can if it is buffered; 0: unknown.
+     * result_slot is later for a repeated command. Set by the node. */
+    uint64_t change_slot;
     uint64_t submitted_ns, numbered_ns; /* when; set by the node */
     /* A change's end: @outcome, or NULL with @error (a negative errno: shutdown, -ENOMEM,
      * -ECANCELED). Store thread, or loop, or who cancels or submits. With the outcome

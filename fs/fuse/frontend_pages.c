@@ -543,6 +543,9 @@ static void await_raise(struct frontend *f, const struct job *job)
 static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
 {
     const struct fs_attr *attr = &job->outcome.attr;
+    struct fs_attr with_slot = *attr;
+    with_slot.slot = c->request.change_slot;
+    pages_on_outcome(f->caches.pages, &with_slot);
     switch (c->u.change.pages) {
     case CHANGE_WRITES_DIRECT:
         job->drop = drop_for_write;
@@ -555,7 +558,7 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
         return pages_on_reply(f->caches.pages, attr, PAGES_FOR_SETATTR, c->caller,
                               clock_now_ns()) == PAGES_DROP_FIRST;
     case CHANGE_TRUNCATES:
-        pages_on_truncate(f->caches.pages, attr);
+        pages_on_truncate(f->caches.pages, &with_slot);
         job->drop = await_raise;
         return pages_is_raising(f->caches.pages, attr->ino);
     case CHANGE_WRITES_CACHED:
@@ -628,8 +631,8 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
         return hold_cached_write(f, &job);
     if (!drops)
         return false;
-    if (c->u.change.is_resent || (f->kernel.maps_direct && !may_drop(f)) ||
-        !keep_outcome(f, &job)) {
+    bool may_notify = !c->u.change.is_resent && (!f->kernel.maps_direct || may_drop(f));
+    if (!(may_notify || job.drop == await_raise) || !keep_outcome(f, &job)) {
         if (job.drop == drop_for_write)
             pages_end_write(f->caches.pages, outcome->attr.ino, false);
         return false;

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "fs/writebehind/write_buffer.h"
 
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */
 #define OVERTAKEN_NS (10 * NS_PER_S)
@@ -13,15 +14,27 @@ bool attr_is_older(const struct fs_attr *attr, uint64_t ctime_ns)
     return attr->ctime_ns < ctime_ns && ctime_ns - attr->ctime_ns < OVERTAKEN_NS;
 }
 
+/* An outcome has no slot, and a buffered change has none yet. */
+static bool has_slot(const struct fs_attr *attr)
+{
+    return attr->slot != 0 && !write_buffer_is_slot(attr->slot);
+}
+
+static bool precedes_truncation(const struct kernel_size *k, const struct fs_attr *attr)
+{
+    if (has_slot(attr) && k->truncated_slot != 0)
+        return attr->slot < k->truncated_slot;
+    return attr->ctime_ns != 0 && attr->ctime_ns < k->truncated_ns; /* a stream reports no ctime */
+}
+
 bool kernel_size_is_below(const struct kernel_size *k, const struct fs_attr *attr)
 {
-    return attr->size > k->likely && !attr_is_older(attr, k->truncated_ns);
+    return attr->size > k->likely && !precedes_truncation(k, attr);
 }
 
 bool kernel_size_may_be_below(const struct kernel_size *k, const struct fs_attr *attr)
 {
-    return attr->size > k->least && !attr_is_older(attr, k->truncated_ns) &&
-           attr->slot >= k->shrunk_slot;
+    return attr->size > k->least && !precedes_truncation(k, attr) && attr->slot >= k->shrunk_slot;
 }
 
 bool kernel_size_is_above(const struct kernel_size *k, const struct fs_attr *attr)
@@ -118,6 +131,12 @@ void kernel_size_on_write(struct kernel_size *k, uint64_t slot, uint64_t size)
         k->excess = 0;
 }
 
+void kernel_size_on_ctime(struct kernel_size *k, uint64_t slot, uint64_t ctime_ns)
+{
+    if (ctime_ns != 0 && slot != 0 && slot >= k->truncated_slot)
+        k->truncated_ns = MIN(k->truncated_ns, ctime_ns);
+}
+
 void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t end)
 {
     if (end == attr->size)
@@ -133,6 +152,7 @@ void kernel_size_on_lowered(struct kernel_size *k, const struct fs_attr *attr)
     kernel_size_limit(k, attr->size);
     k->likely = attr->size;
     k->ctime_ns = k->truncated_ns = attr->ctime_ns;
+    k->truncated_slot = has_slot(attr) ? attr->slot : 0;
     k->excess = 0;
     k->doubt = DOUBT_NONE;
 }

@@ -24,11 +24,12 @@ struct kernel_size {
     uint64_t excess, shrunk_slot; /* it may still have this size from before that slot; 0: no */
     uint64_t owed;                /* the size in a reply that preceded its drop; 0: none */
     uint64_t truncated_ns;        /* the ctime of the last truncation in a reply */
+    uint64_t truncated_slot;      /* no earlier slot includes that truncation; 0: unknown */
     enum size_doubt doubt;
     bool is_assumed; /* `least` is from an OPEN, whose reply has no size */
 };
 
-/* @attr is from before the change at @ctime_ns. */
+/* @attr is probably from before the change at @ctime_ns. */
 bool attr_is_older(const struct fs_attr *attr, uint64_t ctime_ns);
 
 /* How the kernel's size compares with that of @attr, unless a later size has overtaken @attr. */
@@ -57,6 +58,8 @@ void kernel_size_limit(struct kernel_size *k, uint64_t size);
 /* Another host's change in @slot, without a reply so far. */
 void kernel_size_on_shrink(struct kernel_size *k, uint64_t slot, uint64_t from, uint64_t to);
 void kernel_size_on_write(struct kernel_size *k, uint64_t slot, uint64_t size);
+/* A change of any host in @slot or later. Its @ctime_ns shows whether the clocks were set back. */
+void kernel_size_on_ctime(struct kernel_size *k, uint64_t slot, uint64_t ctime_ns);
 /* A write of this host, which ends at @end according to the kernel. */
 void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t end);
 

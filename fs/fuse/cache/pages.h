@@ -159,6 +159,9 @@ void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool 
                          uint64_t slot);
 /* pages_on_change() has been called for all changes up to @slot. */
 void pages_on_announced(struct page_table *t, uint64_t slot);
+/* The first call for each change of this host. Here and in pages_on_truncate(), @attr has the
+ * request's change_slot. */
+void pages_on_outcome(struct page_table *t, const struct fs_attr *attr);
 /* This host has written at *@from, bypassing the page cache. True: drop the pages from *@from to
  * the end of the write before the reply. *@from is lowered to the kernel's size if that is smaller.
  */

@@ -5,6 +5,14 @@
 
 /* ---- changes of this host ---- */
 
+void pages_on_outcome(struct page_table *t, const struct fs_attr *attr)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find_entry(t, attr->ino);
+    if (f)
+        kernel_size_on_ctime(&f->size, attr->slot, attr->ctime_ns);
+}
+
 void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t end)
 {
     LOCK_UNTIL_RETURN(t);
@@ -101,6 +109,7 @@ static uint64_t record_change(struct file *f, const struct fs_change *change, ui
 {
     kernel_size_end_assumption(&f->size); /* the OPEN may have seen the change already */
     kernel_size_observe(&f->size, change->attr.size);
+    kernel_size_on_ctime(&f->size, change->slot, change->attr.ctime_ns);
     if (change->is_shrink)
         kernel_size_limit(&f->size, change->offset);
     if (f->last_drop == DROP_BY_SWEEP)

@@ -158,10 +158,12 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
-/* The previous daemon may not have dropped the pages of a cached write. */
+/* The previous daemon may not have dropped the pages of a cached write, and this one may be raising
+ * the size of a truncated file. */
 static void answer_resent(struct call *c, const struct fs_outcome *held)
 {
-    if (c->u.change.pages != CHANGE_WRITES_CACHED || !holds_reply(c, held))
+    enum change_pages pages = c->u.change.pages;
+    if ((pages != CHANGE_WRITES_CACHED && pages != CHANGE_TRUNCATES) || !holds_reply(c, held))
         answer_held(c, held);
 }
 

@@ -365,6 +365,36 @@ Test(dropper, the_outcome_of_a_held_write_is_kept_for_the_next_daemon)
     close(file);
 }
 
+static void *truncate_file(void *unused)
+{
+    (void)unused;
+    return (void *)(intptr_t)ftruncate(file, 1);
+}
+
+Test(dropper, a_resent_truncation_waits_for_a_notification_of_the_old_size)
+{
+    void *rc;
+    pthread_t caller;
+    struct frontend_wait wait;
+    struct frontend *f = local_backend_frontend(backend);
+    uint64_t ino = fill(100);
+    pages_begin_raise(f->caches.pages, ino);
+    local_backend_hold(backend, true);
+    cr_assert_eq(pthread_create(&caller, NULL, truncate_file, NULL), 0);
+    local_backend_wait_held(backend, 1);
+    cr_assert_eq(f->calls.waiting->op, FS_SETATTR);
+    f->calls.waiting->u.change.is_resent = true;
+    local_backend_hold(backend, false);
+    while (cached_size() != 1 && (frontend_waits(f, &wait, 1) == 0 || wait.reason != WAIT_PAGES))
+        usleep(100);
+    kernel_raise_size(&f->inodes, ino, 100);
+    pages_end_raise(f->caches.pages, ino);
+    cr_assert_eq(pthread_join(caller, &rc), 0);
+    cr_expect_null(rc);
+    cr_expect_eq(cached_size(), 1);
+    close(file);
+}
+
 static void *write_one(void *context)
 {
     const int *fd = context;

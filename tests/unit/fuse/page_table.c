@@ -193,6 +193,55 @@ Test(page_table, pages_of_an_unchanged_file_survive_close_and_chmod)
     cr_expect(pages_on_open(table, &file, O_RDONLY, true));
 }
 
+/* This host truncates the file, which moves its ctime by @step_ns. Returns the old attributes. */
+static struct fs_attr truncate_after(int64_t step_ns)
+{
+    file.ctime_ns = 1000 * NS_PER_S;
+    file.slot++;
+    resize(100);
+    open_and_read(O_RDWR);
+    struct fs_attr before = file;
+    resize(1);
+    file.ctime_ns += (uint64_t)step_ns;
+    file.slot++;
+    pages_on_truncate(table, &file);
+    return before;
+}
+
+Test(page_table, an_overtaken_size_is_not_restored_whatever_its_ctime)
+{
+    for (int64_t seconds = -60; seconds <= 60; seconds += 60) {
+        struct fs_attr before = truncate_after(seconds * (int64_t)NS_PER_S);
+        cr_expect_not(pages_must_raise(table, &before, true), "%d s", (int)seconds);
+        cr_expect_not(pages_must_extend(table, &before), "%d s", (int)seconds);
+    }
+}
+
+Test(page_table, the_ctime_orders_a_truncation_whose_slot_is_unknown)
+{
+    struct fs_attr before = truncate_after(60 * NS_PER_S);
+    file.slot = 0;
+    pages_on_truncate(table, &file);
+    struct fs_attr streamed = {.ino = INO, .size = 50};
+    pages_on_outcome(table, &streamed);
+    cr_expect_not(pages_must_extend(table, &before));
+    cr_expect(pages_must_extend(table, &streamed));
+}
+
+Test(page_table, a_file_grows_after_the_clocks_were_set_back)
+{
+    (void)truncate_after(0);
+    resize(50);
+    file.ctime_ns -= 6 * NS_PER_S;
+    (void)change(INO, 0);
+    cr_expect(pages_must_raise(table, &file, true));
+
+    resize(60);
+    pages_on_outcome(table, &file);
+    file.slot = UINT64_MAX; /* as read from the write buffer */
+    cr_expect(pages_must_raise(table, &file, true));
+}
+
 Test(page_table, a_smaller_size_is_reported_without_a_notification)
 {
     open_and_read(O_RDONLY);
