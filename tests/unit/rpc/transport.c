@@ -1138,7 +1138,9 @@ Test(transport, a_pair_that_is_not_connected_talks_through_a_third_until_it_is)
     net_send(&net, 0, 4, &large);
     net_send(&net, 0, 4, &status); /* not the core's */
     net_send(&net, 2, 1, &m);
-    TURN_UNTIL(net.nodes[2].relayed[0] == 2 && net.nodes[0].relayed[2] == 1);
+    /* 0 is connected for a moment whenever 2 dials it, but 2 never uses that connection. */
+    TURN_UNTIL(net.nodes[2].relayed[0] == 2 && net.nodes[0].received[2] == 1);
+    cr_expect_eq(net.nodes[2].connected, 2);
     cr_expect_eq(net.nodes[1].received[0] + net.nodes[1].received[2], 0, "not for 1");
     cr_expect_not(is_relayed(0, 1) || is_relayed(1, 0) || is_relayed(1, 2) || is_relayed(2, 1));
 
