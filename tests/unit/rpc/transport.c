@@ -1307,7 +1307,7 @@ Test(transport, a_relay_knows_members_by_id_whatever_seats_the_others_gave_them)
     struct peer_message m = numbered(7);
     net_send(&net, 0, 4, &m);
     net_send(&net, 2, 1, &m);
-    TURN_UNTIL(net.nodes[2].relayed[0] == 1 && net.nodes[0].relayed[2] == 1);
+    TURN_UNTIL(net.nodes[2].relayed[0] == 1 && net.nodes[0].received[2] == 1);
     cr_expect_eq(net.nodes[0].received[0] + net.nodes[0].received[4] + net.nodes[2].received[2], 0);
 
     net_seat(&net, 2, MEMBERS_MAX); /* 1 no longer knows 0, nor hears it */
