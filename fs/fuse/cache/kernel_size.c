@@ -20,10 +20,11 @@ static bool has_slot(const struct fs_attr *attr)
     return attr->slot != 0 && !write_buffer_is_slot(attr->slot);
 }
 
+/* The slot of a buffered truncation is only a lower bound, which a recent write can reach. */
 static bool precedes_truncation(const struct kernel_size *k, const struct fs_attr *attr)
 {
     if (has_slot(attr) && k->truncated_slot != 0)
-        return attr->slot < k->truncated_slot;
+        return attr->slot < k->truncated_slot || attr_is_older(attr, k->truncated_ns);
     return attr->ctime_ns != 0 && attr->ctime_ns < k->truncated_ns; /* a stream reports no ctime */
 }
 

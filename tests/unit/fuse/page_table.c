@@ -228,6 +228,13 @@ Test(page_table, the_ctime_orders_a_truncation_whose_slot_is_unknown)
     cr_expect(pages_must_extend(table, &streamed));
 }
 
+Test(page_table, an_earlier_write_can_have_the_slot_of_a_buffered_truncation)
+{
+    struct fs_attr before = truncate_after(0);
+    before.slot = file.slot;
+    cr_expect_not(pages_must_raise(table, &before, true));
+}
+
 Test(page_table, a_file_grows_after_the_clocks_were_set_back)
 {
     (void)truncate_after(0);
