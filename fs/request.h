@@ -100,9 +100,6 @@ struct request {
     struct claimed claimed; /* what it waits for; the caller's, but of a change the node's */
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t result_slot; /* of a synchronous change, or 0 if unknown; set by the node */
-    /* The slot that executed the change, or the first one that can if it is buffered; 0: unknown.
-     * result_slot is later for a repeated command. Set by the node. */
-    uint64_t change_slot;
     uint64_t submitted_ns, numbered_ns; /* when; set by the node */
     /* A change's end: @outcome, or NULL with @error (a negative errno: shutdown, -ENOMEM,
      * -ECANCELED). Store thread, or loop, or who cancels or submits. With the outcome
@@ -111,6 +108,8 @@ struct request {
     /* A change is about to end before its slot: the kernel is to forget what it touches. Any
      * thread, under a lock: hand nothing to the node. */
     void (*precede)(struct request *r, const struct touched *touched);
+    /* Optional. A reader thread calls it directly before it opens the snapshot for `run`. */
+    void (*before_read)(struct request *r);
     /* A read's turn: the store is new enough: @reader is open. Reader thread; or with @error set
      * and @reader NULL: the loop at shutdown, or who cancels. */
     void (*run)(struct request *r, int error, struct store_reader *reader);

@@ -55,6 +55,7 @@ struct call {
     pid_t caller;                     /* the thread that waits; 0: unknown */
     struct call **list, *prev, *next; /* list: one of the frontend's, or NULL */
     uint64_t since_ns;
+    uint64_t epoch; /* pages_epoch() before its read or change */
     enum fs_op op; /* of its command; 0: it has none */
     _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */

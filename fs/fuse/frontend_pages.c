@@ -1,6 +1,7 @@
 #include "fs/fuse/frontend_pages.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -43,12 +44,12 @@ struct task {
 
 /* ---- drops ---- */
 
-static void raise_size(struct frontend *f, const struct fs_attr *attr)
+static void raise_size(struct frontend *f, const struct fs_attr *attr, uint64_t epoch)
 {
     pages_begin_raise(f->caches.pages, attr->ino);
-    if (pages_must_raise(f->caches.pages, attr, true)) {
+    if (pages_must_raise(f->caches.pages, attr, epoch, true)) {
         kernel_raise_size(&f->inodes, attr->ino, attr->size);
-        pages_on_raised(f->caches.pages, attr);
+        pages_on_raised(f->caches.pages, attr, epoch);
     }
     pages_end_raise(f->caches.pages, attr->ino);
 }
@@ -62,31 +63,31 @@ static void raise_to_reported_size(struct frontend *f, uint64_t ino)
     pages_end_raise(f->caches.pages, ino);
 }
 
-static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *attr)
+static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *attr, uint64_t epoch)
 {
     if (pages_begin_drop(f->caches.pages, ino, attr))
         kernel_drop_pages(&f->inodes, ino, 0, 0);
     pages_begin_raise(f->caches.pages, ino);
-    if (attr && pages_must_extend(f->caches.pages, attr))
+    if (attr && pages_must_extend(f->caches.pages, attr, epoch))
         kernel_extend(&f->inodes, ino, attr->size);
     pages_end_raise(f->caches.pages, ino);
-    pages_end_drop(f->caches.pages, ino, attr);
+    pages_end_drop(f->caches.pages, ino, attr, epoch);
 }
 
 static void drop_for_reply(struct frontend *f, const struct job *job)
 {
-    drop_all(f, job->outcome.attr.ino, &job->outcome.attr);
-    raise_size(f, &job->outcome.attr);
+    drop_all(f, job->outcome.attr.ino, &job->outcome.attr, job->call->epoch);
+    raise_size(f, &job->outcome.attr, job->call->epoch);
 }
 
 static void raise_for_reply(struct frontend *f, const struct job *job)
 {
-    raise_size(f, &job->outcome.attr);
+    raise_size(f, &job->outcome.attr, job->call->epoch);
 }
 
 static void drop_to_write_back(struct frontend *f, const struct job *job)
 {
-    drop_all(f, job->work.key, NULL);
+    drop_all(f, job->work.key, NULL, 0);
 }
 
 static void drop_range(struct frontend *f, const struct job *job)
@@ -94,10 +95,10 @@ static void drop_range(struct frontend *f, const struct job *job)
     kernel_drop_pages(&f->inodes, job->call->u.change.ino, job->from, job->to - job->from);
 }
 
-static void extend(struct frontend *f, const struct fs_attr *attr)
+static void extend(struct frontend *f, const struct fs_attr *attr, uint64_t epoch)
 {
     pages_begin_raise(f->caches.pages, attr->ino);
-    if (pages_must_extend(f->caches.pages, attr)) {
+    if (pages_must_extend(f->caches.pages, attr, epoch)) {
         kernel_extend(&f->inodes, attr->ino, attr->size);
         pages_on_extended(f->caches.pages, attr->ino, attr->size);
     }
@@ -109,14 +110,14 @@ static void drop_for_write(struct frontend *f, const struct job *job)
     struct fs_attr written = job->outcome.attr;
     written.size = job->to; /* the pages beyond the write were not dropped */
     drop_range(f, job);
-    extend(f, &written);
+    extend(f, &written, job->call->epoch);
     pages_end_write(f->caches.pages, written.ino, true);
 }
 
 static void extend_for_reply(struct frontend *f, const struct job *job)
 {
-    extend(f, &job->outcome.attr);
-    raise_size(f, &job->outcome.attr);
+    extend(f, &job->outcome.attr, job->call->epoch);
+    raise_size(f, &job->outcome.attr, job->call->epoch);
     kernel_holds(&f->inodes, job->outcome.attr.ino);
 }
 
@@ -178,7 +179,7 @@ static bool drop_in_background(struct frontend *f, const struct task *task)
     if (now_ns >= due_ns && !is_awaited(f, ino) &&
         (now_ns > due_ns + QUIET_WAIT_NS || is_quiet(f))) {
         raise_to_reported_size(f, ino);
-        drop_all(f, ino, NULL);
+        drop_all(f, ino, NULL, 0);
     }
     return !pages_poll(f->caches.pages, ino, &due_ns);
 }
@@ -191,7 +192,7 @@ void drop_soon(struct frontend *f, const struct fs_change *change)
 
 static bool write_back(struct frontend *f, const struct task *task)
 {
-    drop_all(f, task->work.key, NULL);
+    drop_all(f, task->work.key, NULL, 0);
     task->done(f, task->work.key, task->token);
     return true;
 }
@@ -334,7 +335,8 @@ static void resume_reply(struct call *c, const struct fs_outcome *outcome)
 static void reply_keeping_pages(struct frontend *f, const struct read_op *op,
                                 const struct fs_attr *attr)
 {
-    if (pages_must_extend(f->caches.pages, attr) || pages_must_raise(f->caches.pages, attr, true)) {
+    if (pages_must_extend(f->caches.pages, attr, op->epoch) ||
+        pages_must_raise(f->caches.pages, attr, op->epoch, true)) {
         hold_read(
             op, attr->ino,
             (struct job){.drop = extend_for_reply, .resume = resume_reply, .outcome.attr = *attr});
@@ -370,9 +372,9 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
         return;
     enum pages_verdict verdict = PAGES_REPLY;
     bool raises = S_ISREG(attr->mode) && op->is_gate && may_drop(f) &&
-                  pages_must_raise(f->caches.pages, attr, op->is_written_back);
+                  pages_must_raise(f->caches.pages, attr, op->epoch, op->is_written_back);
     if (S_ISREG(attr->mode) && !found->needs_alias)
-        verdict = pages_on_reply(f->caches.pages, attr,
+        verdict = pages_on_reply(f->caches.pages, attr, op->epoch,
                                  op->is_for_read ? PAGES_FOR_READ : PAGES_FOR_OTHER,
                                  fuse_req_ctx(op->fuse)->pid, clock_now_ns());
     if (raises && (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED))
@@ -449,6 +451,7 @@ static bool plan_lock(struct frontend *f, struct job *job)
     struct job next = {.drop = drop_for_lock, .resume = job->resume, .call = c};
     if (!atomic_load(&c->is_claimable))
         return false;
+    c->epoch = pages_epoch(f->caches.pages);
     next.change = pages_begin_refresh(f->caches.pages, c->u.lock.ino);
     atomic_fetch_add(&f->caches.dropper.count, 1); /* delays a pause until the job is counted */
     int rc = is_left_open(f, c) ? -EAGAIN : read_attr(f, c->u.lock.ino, &next.outcome.attr);
@@ -543,9 +546,6 @@ static void await_raise(struct frontend *f, const struct job *job)
 static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
 {
     const struct fs_attr *attr = &job->outcome.attr;
-    struct fs_attr with_slot = *attr;
-    with_slot.slot = c->request.change_slot;
-    pages_on_outcome(f->caches.pages, &with_slot);
     switch (c->u.change.pages) {
     case CHANGE_WRITES_DIRECT:
         job->drop = drop_for_write;
@@ -555,10 +555,10 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
         return pages_on_write(f->caches.pages, attr->ino, &job->from);
     case CHANGE_SETS_ATTRIBUTES:
         job->drop = drop_for_reply;
-        return pages_on_reply(f->caches.pages, attr, PAGES_FOR_SETATTR, c->caller,
+        return pages_on_reply(f->caches.pages, attr, c->epoch, PAGES_FOR_SETATTR, c->caller,
                               clock_now_ns()) == PAGES_DROP_FIRST;
     case CHANGE_TRUNCATES:
-        pages_on_truncate(f->caches.pages, &with_slot);
+        pages_on_truncate(f->caches.pages, attr, c->request.result_slot);
         job->drop = await_raise;
         return pages_is_raising(f->caches.pages, attr->ino);
     case CHANGE_WRITES_CACHED:
@@ -583,8 +583,10 @@ static bool leaves_old_pages(const struct call *c)
 static void record_change(struct frontend *f, const struct call *c, const struct fs_attr *attr)
 {
     uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
+    if (c->op == FS_CREATE && (c->u.change.open_flags & O_TRUNC)) /* the file may have existed */
+        pages_on_truncate(f->caches.pages, attr, c->request.result_slot);
     if (c->op == FS_WRITE)
-        pages_on_written(f->caches.pages, attr, c->u.change.offset + c->u.change.size);
+        pages_on_written(f->caches.pages, attr, c->epoch, c->u.change.offset + c->u.change.size);
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 

@@ -126,6 +126,7 @@ static void read_run(struct request *request, int error, struct store_reader *re
 {
     struct call *c = container_of(request, struct call, request);
     if (call_claim(c)) {
+        c->u.read.epoch = c->epoch;
         if (error == -EBADMSG && c->u.read.is_overdue && !stopped_is(c->frontend))
             serve_overdue(&c->u.read, NULL);
         else if (error < 0)
@@ -136,6 +137,13 @@ static void read_run(struct request *request, int error, struct store_reader *re
             read_op_serve_later(&c->u.read);
     }
     call_unref(c);
+}
+
+/* The read includes the truncations that it has waited for. */
+static void renew_epoch(struct request *request)
+{
+    struct call *c = container_of(request, struct call, request);
+    c->epoch = pages_epoch(c->frontend->caches.pages);
 }
 
 /* @claim: of WAIT_CLAIM, otherwise NULL. The node follows a repair with a read index. */
@@ -149,6 +157,7 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     c->u.read.has_old_index = op->has_index && reason != WAIT_READ_INDEX;
     c->u.read.is_stale = false;
     c->u.read.repairs += reason == WAIT_REPAIR;
+    c->request.before_read = renew_epoch;
     c->request.run = read_run;
     c->awaits_cluster = reason != WAIT_DIRECTORY;
     c->awaits_gate = reason == WAIT_DIRECTORY && op->is_gate;
@@ -647,6 +656,7 @@ void read_op_serve(const struct read_op *op)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     struct read_op begun = *op;
+    begun.epoch = pages_epoch(f->caches.pages);
     if (begun.first_buffer == 0)
         begun.first_buffer = streams_first(f->config.streams);
     serve_new(&begun);

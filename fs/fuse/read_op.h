@@ -102,6 +102,7 @@ struct read_op {
     enum overdue_rule overdue;
     uint64_t since_ns;   /* the start of a wait that was restarted; otherwise 0 */
     uint64_t arrived_ns; /* with is_for_read */
+    uint64_t epoch;      /* pages_epoch() before its snapshot */
 };
 
 static inline bool read_op_is_lookup(const struct read_op *op)

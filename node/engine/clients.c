@@ -675,7 +675,6 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     if (n->request && !again && !is_returned) {
         ASSERT(result->verdict != SESSION_SETTLED); /* the mark never passed it */
         n->request->result_slot = slot;
-        n->request->change_slot = result->verdict == SESSION_NEW ? slot : 0;
         answer(c, n, decided_ns, result);
     }
     pthread_mutex_lock(&c->lock);

@@ -31,6 +31,8 @@ static void *reader_main(void *argument)
     struct queue_item *item;
     while ((item = queue_take_one_wait(&r->ready))) {
         struct request *request = container_of(item, struct request, item);
+        if (request->before_read)
+            request->before_read(request);
         int rc = error ? error : store_read_begin(reader);
         run(r, request, rc, rc ? NULL : reader);
         if (rc == 0)

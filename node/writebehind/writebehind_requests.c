@@ -102,7 +102,7 @@ static bool is_without_effect(const struct fs_outcome *outcome)
 }
 
 /* Commits the change of @r, which is applied to the buffer, and submits it. 0 or -errno. */
-static int commit(struct writebehind *w, struct request *r, uint64_t time_ns)
+static int commit(struct writebehind *w, const struct request *r, uint64_t time_ns)
 {
     DEBUG_ASSERT(!atomic_load(&w->is_stopped)); /* no change is applied over a lost one */
     size_t room = r->size + 64;
@@ -116,7 +116,6 @@ static int commit(struct writebehind *w, struct request *r, uint64_t time_ns)
     else
         rc = write_buffer_commit(w->buffer, bytes, size);
     free(bytes);
-    r->change_slot = rc ? 0 : store_applied(w->edges.store) + 1; /* before the change is sent */
     if (rc)
         return rc;
     struct claimer_effects out = {.count = 0};

@@ -124,6 +124,15 @@ Test(page_cache, an_own_truncation_races_with_fstat)
                .events = STAT | BIT(OWN_TRUNCATE) | BIT(APPEND), .depth = 4, .is_writable = true});
 }
 
+Test(page_cache, an_own_truncation_needs_neither_a_slot_nor_a_clock)
+{
+    expect(BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){.events = STAT | BIT(OWN_TRUNCATE) | BIT(APPEND),
+                             .depth = 4,
+                             .is_writable = true,
+                             .hides_order = true});
+}
+
 Test(page_cache, a_file_that_grew_in_a_transfer_is_exact)
 {
     expect(0, (struct scenario){.events = READ | STAT | BIT(INSTALL_LONGER), .depth = 3});

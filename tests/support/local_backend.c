@@ -299,6 +299,8 @@ static void *read_main(void *context)
             r->run(r, -ESHUTDOWN, NULL);
             continue;
         }
+        if (r->before_read)
+            r->before_read(r);
         check(store_read_begin(reader), "store_read_begin");
         r->run(r, 0, reader);
         store_read_end(reader);

@@ -20,22 +20,24 @@ static bool has_slot(const struct fs_attr *attr)
     return attr->slot != 0 && !write_buffer_is_slot(attr->slot);
 }
 
-/* The slot of a buffered truncation is only a lower bound, which a recent write can reach. */
-static bool precedes_truncation(const struct kernel_size *k, const struct fs_attr *attr)
+/* Attributes that were requested after a truncation include it. Of the others, only a slot can
+ * prove that. The ctime cannot, because the clocks may have been set back. */
+static bool is_overtaken(const struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch)
 {
-    if (has_slot(attr) && k->truncated_slot != 0)
-        return attr->slot < k->truncated_slot || attr_is_older(attr, k->truncated_ns);
-    return attr->ctime_ns != 0 && attr->ctime_ns < k->truncated_ns; /* a stream reports no ctime */
+    if (!has_slot(attr))
+        return epoch < k->valid_epoch || epoch < k->shrunk_epoch;
+    return attr->slot < k->lowered_slot || (epoch < k->valid_epoch && attr->slot < k->valid_slot);
 }
 
-bool kernel_size_is_below(const struct kernel_size *k, const struct fs_attr *attr)
+bool kernel_size_is_below(const struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch)
 {
-    return attr->size > k->likely && !precedes_truncation(k, attr);
+    return attr->size > k->likely && !is_overtaken(k, attr, epoch);
 }
 
-bool kernel_size_may_be_below(const struct kernel_size *k, const struct fs_attr *attr)
+bool kernel_size_may_be_below(const struct kernel_size *k, const struct fs_attr *attr,
+                              uint64_t epoch)
 {
-    return attr->size > k->least && !precedes_truncation(k, attr) && attr->slot >= k->shrunk_slot;
+    return attr->size > k->least && !is_overtaken(k, attr, epoch) && attr->slot >= k->shrunk_slot;
 }
 
 bool kernel_size_is_above(const struct kernel_size *k, const struct fs_attr *attr)
@@ -45,13 +47,17 @@ bool kernel_size_is_above(const struct kernel_size *k, const struct fs_attr *att
 
 bool kernel_size_may_be_above(const struct kernel_size *k, const struct fs_attr *attr)
 {
-    return k->doubt != DOUBT_NONE || (attr->size < k->excess && attr->slot >= k->shrunk_slot) ||
+    if (k->doubt != DOUBT_NONE)
+        return true;
+    if (k->excess > 0 && has_slot(attr) && attr->slot < k->shrunk_slot)
+        return false; /* it cannot convey that truncation, whatever its ctime */
+    return (attr->size < k->excess && attr->slot >= k->shrunk_slot) ||
            (attr->size < k->likely && !attr_is_older(attr, k->ctime_ns));
 }
 
 bool kernel_size_may_fall(const struct kernel_size *k)
 {
-    return k->truncated_ns != 0 || k->shrunk_slot != 0;
+    return k->is_lowered || k->shrunk_slot != 0;
 }
 
 /* ---- doubts ---- */
@@ -61,9 +67,10 @@ struct kernel_size kernel_size_inherited(uint64_t excess)
     return (struct kernel_size){.most = UINT64_MAX, .excess = excess, .doubt = DOUBT_TAKEOVER};
 }
 
-void kernel_size_on_installed(struct kernel_size *k)
+void kernel_size_on_installed(struct kernel_size *k, uint64_t epoch)
 {
     k->least = k->likely = k->excess = k->owed = 0;
+    k->shrunk_epoch = epoch;
     k->doubt = DOUBT_TRANSFER;
 }
 
@@ -113,12 +120,14 @@ void kernel_size_limit(struct kernel_size *k, uint64_t size)
 }
 
 /* A truncation is announced before and after its commit. */
-void kernel_size_on_shrink(struct kernel_size *k, uint64_t slot, uint64_t from, uint64_t to)
+void kernel_size_on_shrink(struct kernel_size *k, uint64_t epoch, uint64_t slot, uint64_t from,
+                           uint64_t to)
 {
     ASSERT(to < from);
     ASSERT(k->least <= to);
     if (slot <= k->shrunk_slot)
         return;
+    k->shrunk_epoch = epoch;
     k->shrunk_slot = slot;
     k->excess = MAX(k->excess, from);
     k->likely = MIN(k->likely, to); /* a short READ can lower the size */
@@ -132,16 +141,17 @@ void kernel_size_on_write(struct kernel_size *k, uint64_t slot, uint64_t size)
         k->excess = 0;
 }
 
-void kernel_size_on_ctime(struct kernel_size *k, uint64_t slot, uint64_t ctime_ns)
+void kernel_size_ignore_before(struct kernel_size *k, uint64_t epoch, uint64_t slot)
 {
-    if (ctime_ns != 0 && slot != 0 && slot >= k->truncated_slot)
-        k->truncated_ns = MIN(k->truncated_ns, ctime_ns);
+    k->valid_epoch = epoch;
+    k->valid_slot = slot != 0 ? slot : UINT64_MAX;
 }
 
-void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t end)
+void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch,
+                              uint64_t end)
 {
     if (end == attr->size)
-        kernel_size_on_raised(k, attr);
+        kernel_size_on_raised(k, attr, epoch);
     if (end > attr->size) /* an append after another host's truncation */
         k->most = MAX(k->most, end);
 }
@@ -152,27 +162,30 @@ void kernel_size_on_lowered(struct kernel_size *k, const struct fs_attr *attr)
 {
     kernel_size_limit(k, attr->size);
     k->likely = attr->size;
-    k->ctime_ns = k->truncated_ns = attr->ctime_ns;
-    k->truncated_slot = has_slot(attr) ? attr->slot : 0;
+    k->ctime_ns = attr->ctime_ns;
+    k->lowered_slot = MAX(k->lowered_slot, has_slot(attr) ? attr->slot : k->shrunk_slot);
+    if (!has_slot(attr) && k->doubt >= DOUBT_TRANSFER) /* the truncation has no slot either */
+        kernel_size_ignore_before(k, k->shrunk_epoch, 0);
+    k->is_lowered = true;
     k->excess = 0;
     k->doubt = DOUBT_NONE;
 }
 
-void kernel_size_on_current(struct kernel_size *k, const struct fs_attr *attr)
+void kernel_size_on_current(struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch)
 {
-    if (kernel_size_is_below(k, attr))
+    if (kernel_size_is_below(k, attr, epoch))
         k->likely = attr->size;
     k->ctime_ns = attr->ctime_ns;
 }
 
-void kernel_size_on_early_reply(struct kernel_size *k, const struct fs_attr *attr)
+void kernel_size_on_early_reply(struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch)
 {
     bool had_doubt = k->doubt != DOUBT_NONE;
     if (kernel_size_may_be_above(k, attr))
         kernel_size_on_lowered(k, attr);
     if (had_doubt) /* if the kernel discards this reply, the next drop must raise the size */
         k->likely = 0;
-    if (kernel_size_may_be_below(k, attr))
+    if (kernel_size_may_be_below(k, attr, epoch))
         k->owed = attr->size;
     ASSERT(!kernel_size_may_be_above(k, attr)); /* or no reply would ever wait for the drop */
     ASSERT(k->least <= attr->size);
@@ -191,9 +204,9 @@ void kernel_size_on_extended(struct kernel_size *k, uint64_t size)
     k->likely = MAX(k->likely, size);
 }
 
-void kernel_size_on_raised(struct kernel_size *k, const struct fs_attr *attr)
+void kernel_size_on_raised(struct kernel_size *k, const struct fs_attr *attr, uint64_t epoch)
 {
-    if (kernel_size_may_be_below(k, attr)) {
+    if (kernel_size_may_be_below(k, attr, epoch)) {
         k->least = attr->size;
         k->most = MAX(k->most, attr->size);
         k->is_assumed = false;

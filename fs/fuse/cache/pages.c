@@ -49,6 +49,7 @@ static struct file *add(struct page_table *t, uint64_t ino)
     struct file *f = calloc(1, sizeof *f);
     ASSERT(f); /* without the entry, reads could return old data */
     f->ino = ino;
+    kernel_size_ignore_before(&f->size, t->epoch, 0); /* earlier truncations are not recorded */
     HASH_ADD(hh, t->files, ino, sizeof ino, f);
     return f;
 }

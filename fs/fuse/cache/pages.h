@@ -94,6 +94,10 @@ void pages_on_mapper(struct page_table *t, const struct fs_attr *attr, uint16_t 
 /* The service of all O_RDWR descriptors of @ino; 0 (SERVICE_ANY) if they may have several. */
 uint16_t pages_mapper(struct page_table *t, uint64_t ino);
 
+/* Each truncation begins a new epoch. Get the @epoch of attributes before they are read or changed.
+ * Their size is then not raised after a reply has reported a truncation that they may precede. */
+uint64_t pages_epoch(const struct page_table *t);
+
 enum pages_request {
     PAGES_FOR_READ,    /* a GETATTR before a read, which needs no permissions */
     PAGES_FOR_SETATTR, /* the kernel never discards this reply */
@@ -106,7 +110,7 @@ enum pages_verdict {
     PAGES_KEEP, /* make the kernel discard the reply; raise its size if necessary */
 };
 /* A reply to @thread is about to report @attr. */
-enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr,
+enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
                                   enum pages_request request, pid_t thread, uint64_t now_ns);
 /* A reply reports @attr although the other requests wait for a quorum. */
 void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint64_t now_ns);
@@ -122,7 +126,8 @@ bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr);
 /* The kernel's size of an open file may be below @attr's, and must be raised before the reply.
  * False if the kernel needs the reply to drop old pages or for new permissions, unless it
  * @is_discarded anyway. Call this before pages_on_reply(). */
-bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded);
+bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
+                      bool is_discarded);
 /* These two enclose the decision to raise the kernel's size, and its notification. */
 void pages_begin_raise(struct page_table *t, uint64_t ino);
 void pages_end_raise(struct page_table *t, uint64_t ino);
@@ -131,10 +136,11 @@ bool pages_is_raising(struct page_table *t, uint64_t ino);
 /* A lower bound of the kernel's size. */
 uint64_t pages_least_size(struct page_table *t, uint64_t ino);
 /* A notification has made the kernel's size at least @attr's. */
-void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
+void pages_on_raised(struct page_table *t, const struct fs_attr *attr, uint64_t epoch);
 /* A write has resulted in @attr. The kernel raises its size to @end, where it believes that the
  * write has ended. Call this before pages_on_own_change(). */
-void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t end);
+void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
+                      uint64_t end);
 /* A drop can void a reply that was sent without raising the size. Returns the size to raise before
  * the drop, or 0. */
 uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino);
@@ -159,9 +165,6 @@ void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool 
                          uint64_t slot);
 /* pages_on_change() has been called for all changes up to @slot. */
 void pages_on_announced(struct page_table *t, uint64_t slot);
-/* The first call for each change of this host. Here and in pages_on_truncate(), @attr has the
- * request's change_slot. */
-void pages_on_outcome(struct page_table *t, const struct fs_attr *attr);
 /* This host has written at *@from, bypassing the page cache. True: drop the pages from *@from to
  * the end of the write before the reply. *@from is lowered to the kernel's size if that is smaller.
  */
@@ -172,8 +175,9 @@ void pages_end_write(struct page_table *t, uint64_t ino, bool is_dropped);
  * data. Drop them before the reply, or else call pages_refresh_at_lock(). */
 bool pages_on_cached_write(struct page_table *t, uint64_t ino);
 void pages_refresh_at_lock(struct page_table *t, uint64_t ino);
-/* This host has truncated the file. The kernel drops the pages and sets the size itself. */
-void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
+/* This host has truncated the file. The kernel drops the pages and sets the size itself.
+ * @slot: that of the truncation or a later one; 0: unknown. */
+void pages_on_truncate(struct page_table *t, const struct fs_attr *attr, uint64_t slot);
 
 /* The data has changed without the kernel's knowledge. An open file is queued for a drop; a
  * directory always is. True: call pages_poll() for this file until it returns false. */
@@ -201,8 +205,8 @@ bool pages_are_queued(struct page_table *t);
  * there is nothing to drop. In either case call pages_end_drop() afterwards. */
 bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr);
 /* True: raise the kernel's size to @attr's, and then call pages_end_drop(). */
-bool pages_must_extend(struct page_table *t, const struct fs_attr *attr);
-void pages_end_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr);
+bool pages_must_extend(struct page_table *t, const struct fs_attr *attr, uint64_t epoch);
+void pages_end_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr, uint64_t epoch);
 /* The kernel's size was raised to @size after a write of this host. */
 void pages_on_extended(struct page_table *t, uint64_t ino, uint64_t size);
 

@@ -1,24 +1,23 @@
 /* Records the changes of files, and queues the drops that they need. */
+#include <stdatomic.h>
 #include <sys/param.h>
 
 #include "fs/fuse/cache/pages_internal.h"
 
-/* ---- changes of this host ---- */
-
-void pages_on_outcome(struct page_table *t, const struct fs_attr *attr)
+uint64_t pages_epoch(const struct page_table *t)
 {
-    LOCK_UNTIL_RETURN(t);
-    struct file *f = pages_find_entry(t, attr->ino);
-    if (f)
-        kernel_size_on_ctime(&f->size, attr->slot, attr->ctime_ns);
+    return atomic_load(&t->epoch);
 }
 
-void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t end)
+/* ---- changes of this host ---- */
+
+void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
+                      uint64_t end)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
     if (f)
-        kernel_size_on_own_write(&f->size, attr, end);
+        kernel_size_on_own_write(&f->size, attr, epoch, end);
 }
 
 void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool is_seen,
@@ -29,8 +28,8 @@ void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool 
     if (!f)
         return;
     kernel_size_observe(&f->size, attr->size);
-    if (kernel_size_may_be_below(&f->size, attr)) /* as after an append at an outdated offset */
-        f->unseen_change = ++t->changes;
+    if (kernel_size_may_be_below(&f->size, attr, t->epoch))
+        f->unseen_change = ++t->changes; /* as after an append at an outdated offset */
     if (!is_seen)
         old_pages_on_change(&f->pages);
     /* The outcomes of two threads can overtake each other. */
@@ -81,12 +80,14 @@ void pages_refresh_at_lock(struct page_table *t, uint64_t ino)
         f->unseen_change = ++t->changes;
 }
 
-void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
+void pages_on_truncate(struct page_table *t, const struct fs_attr *attr, uint64_t slot)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
+    t->epoch++;
     if (f) {
         kernel_size_on_lowered(&f->size, attr);
+        kernel_size_ignore_before(&f->size, t->epoch, slot);
         f->stale_size = MIN(f->stale_size, attr->size);
         old_pages_on_change(&f->pages);
         pages_share_excess(t, f->ino, 0);
@@ -105,11 +106,11 @@ static bool queue_drop(struct page_table *t, struct file *f, uint64_t due_ns)
 }
 
 /* Returns the time for the drop that @change needs, or 0. */
-static uint64_t record_change(struct file *f, const struct fs_change *change, uint64_t now_ns)
+static uint64_t record_change(struct file *f, const struct fs_change *change, uint64_t epoch,
+                              uint64_t now_ns)
 {
     kernel_size_end_assumption(&f->size); /* the OPEN may have seen the change already */
     kernel_size_observe(&f->size, change->attr.size);
-    kernel_size_on_ctime(&f->size, change->slot, change->attr.ctime_ns);
     if (change->is_shrink)
         kernel_size_limit(&f->size, change->offset);
     if (f->last_drop == DROP_BY_SWEEP)
@@ -119,7 +120,7 @@ static uint64_t record_change(struct file *f, const struct fs_change *change, ui
 
     old_pages_on_change(&f->pages);
     if (change->is_shrink)
-        kernel_size_on_shrink(&f->size, change->slot, change->offset + change->size,
+        kernel_size_on_shrink(&f->size, epoch, change->slot, change->offset + change->size,
                               change->offset);
     else
         kernel_size_on_write(&f->size, change->slot, change->attr.size);
@@ -138,12 +139,13 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     bool is_dir = S_ISDIR(change->attr.mode);
     LOCK_UNTIL_RETURN(t);
     t->changed[change->ino % CHANGED_FILES] = change->ino;
+    t->epoch += change->is_shrink;
     struct file *f = is_dir ? pages_find_or_add(t, change->ino) : pages_find(t, change->ino);
     if (!f)
         return false;
     if (is_dir)
         old_pages_on_fill(&f->pages);
-    uint64_t due_ns = record_change(f, change, now_ns);
+    uint64_t due_ns = record_change(f, change, t->epoch, now_ns);
     if (old_pages_exist(&f->pages) || change->attr.size > f->size.least ||
         kernel_size_may_fall(&f->size))
         f->unseen_change = ++t->changes;

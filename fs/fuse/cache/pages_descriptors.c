@@ -22,7 +22,7 @@ bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, 
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find_or_add(t, attr->ino);
     if (!is_open(f) && !has_pages(f)) {
-        record_data(f, attr);
+        record_data(f, attr, f->size.is_lowered ? 0 : t->epoch); /* an OPEN has no epoch */
         record_permissions(f, attr);
         if (f->writers == 0)
             assume_size(t, f, attr);

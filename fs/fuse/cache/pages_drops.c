@@ -33,12 +33,12 @@ bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *
     return drops;
 }
 
-void pages_end_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr)
+void pages_end_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr, uint64_t epoch)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, ino);
     if (f && attr) {
-        record_data(f, attr);
+        record_data(f, attr, epoch);
         record_drop(f, attr);
     }
     if (f) {
@@ -53,9 +53,10 @@ void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
     t->sweeps++;
+    t->epoch++;
     for (struct file *f = t->files; f; f = f->hh.next) {
         old_pages_on_change(&f->pages);
-        kernel_size_on_installed(&f->size);
+        kernel_size_on_installed(&f->size, t->epoch);
         f->unseen_change = ++t->changes;
         f->last_drop = DROP_NONE;
         pages_share_excess(t, f->ino, 0);

@@ -60,6 +60,7 @@ struct page_table {
     size_t polled_count;
     struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover;
+    _Atomic uint64_t epoch;
     uint64_t announced_slot;
     uint64_t changes;  /* the last unseen_change of any file */
     uint64_t changing; /* changing_bit() of the files that may have an unannounced change */
@@ -125,9 +126,9 @@ static inline void set_polled(struct page_table *t, struct file *f, bool is_poll
     f->is_polled = is_polled;
 }
 
-static inline void record_data(struct file *f, const struct fs_attr *attr)
+static inline void record_data(struct file *f, const struct fs_attr *attr, uint64_t epoch)
 {
-    kernel_size_on_current(&f->size, attr);
+    kernel_size_on_current(&f->size, attr, epoch);
     old_pages_on_current(&f->pages, attr);
 }
 

@@ -5,11 +5,11 @@
 
 /* ---- attributes ---- */
 
-static bool is_outdated(const struct file *f, const struct fs_attr *attr)
+static bool is_outdated(const struct file *f, const struct fs_attr *attr, uint64_t epoch)
 {
     if (old_pages_lack(&f->pages, attr) || f->pages.is_dropping)
         return true;
-    return f->is_cached && kernel_size_is_below(&f->size, attr);
+    return f->is_cached && kernel_size_is_below(&f->size, attr, epoch);
 }
 
 static bool needs_permissions(const struct file *f, const struct fs_attr *attr, pid_t thread,
@@ -36,21 +36,22 @@ static bool may_keep(const struct page_table *t, const struct file *f, const str
 }
 
 /* pages_must_raise() leaves this size to the reply, on which a read or SEEK_END cannot rely. */
-static bool grows_with_permissions(const struct file *f, const struct fs_attr *attr)
+static bool grows_with_permissions(const struct file *f, const struct fs_attr *attr, uint64_t epoch)
 {
     return f->mode != 0 && has_new_permissions(f, attr) &&
-           kernel_size_may_be_below(&f->size, attr) && !kernel_size_may_be_above(&f->size, attr);
+           kernel_size_may_be_below(&f->size, attr, epoch) &&
+           !kernel_size_may_be_above(&f->size, attr);
 }
 
-static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply,
-                                 uint64_t now_ns)
+static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, uint64_t epoch,
+                                 bool needs_reply, uint64_t now_ns)
 {
     bool shrinks = kernel_size_may_be_above(&f->size, attr);
     kernel_size_limit(&f->size, attr->size);
-    if (!is_outdated(f, attr)) {
+    if (!is_outdated(f, attr, epoch)) {
         if (shrinks)
             kernel_size_on_lowered(&f->size, attr);
-        record_data(f, attr);
+        record_data(f, attr, epoch);
         return PAGES_REPLY;
     }
     if (!shrinks && !needs_reply)
@@ -61,12 +62,12 @@ static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, boo
             f->due_ns = now_ns + PAGES_LATE_NS;
         record_drop(f, attr);
     }
-    kernel_size_on_early_reply(&f->size, attr);
+    kernel_size_on_early_reply(&f->size, attr, epoch);
     old_pages_on_change(&f->pages);
     return PAGES_REPLY_UNCACHED;
 }
 
-enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr,
+enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
                                   enum pages_request request, pid_t thread, uint64_t now_ns)
 {
     LOCK_UNTIL_RETURN(t);
@@ -87,9 +88,9 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
     if (request == PAGES_FOR_READ && (may_be_discarded(t, f) || is_refilled))
         kernel_size_end_doubt(&f->size, is_sweeping(t));
     bool needs_reply = request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns);
-    bool raises_first = request == PAGES_FOR_READ && grows_with_permissions(f, attr);
+    bool raises_first = request == PAGES_FOR_READ && grows_with_permissions(f, attr, epoch);
     enum pages_verdict verdict =
-        raises_first ? PAGES_DROP_FIRST : decide(f, attr, needs_reply, now_ns);
+        raises_first ? PAGES_DROP_FIRST : decide(f, attr, epoch, needs_reply, now_ns);
     pages_share_excess(t, f->ino, f->size.excess);
     if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
         record_permissions(f, attr);
@@ -126,14 +127,14 @@ bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
-    return f && is_outdated(f, attr);
+    return f && is_outdated(f, attr, t->epoch);
 }
 
 bool pages_need_notification(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
-    return f && (is_outdated(f, attr) || may_keep(t, f, attr));
+    return f && (is_outdated(f, attr, t->epoch) || may_keep(t, f, attr));
 }
 
 bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr)
@@ -145,11 +146,12 @@ bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr)
 
 /* ---- the kernel's size ---- */
 
-bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded)
+bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, uint64_t epoch,
+                      bool is_discarded)
 {
     LOCK_UNTIL_RETURN(t);
     const struct file *f = pages_find(t, attr->ino);
-    if (!f || !(is_open(f) || f->writers > 0) || !kernel_size_may_be_below(&f->size, attr))
+    if (!f || !(is_open(f) || f->writers > 0) || !kernel_size_may_be_below(&f->size, attr, epoch))
         return false;
     if (is_discarded || f->pages.is_dropping ||
         (f->size.doubt != DOUBT_NONE && f->last_drop == DROP_BY_SWEEP))
@@ -188,19 +190,19 @@ uint64_t pages_least_size(struct page_table *t, uint64_t ino)
     return f ? f->size.least : 0;
 }
 
-void pages_on_raised(struct page_table *t, const struct fs_attr *attr)
+void pages_on_raised(struct page_table *t, const struct fs_attr *attr, uint64_t epoch)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
     if (f)
-        kernel_size_on_raised(&f->size, attr);
+        kernel_size_on_raised(&f->size, attr, epoch);
 }
 
-bool pages_must_extend(struct page_table *t, const struct fs_attr *attr)
+bool pages_must_extend(struct page_table *t, const struct fs_attr *attr, uint64_t epoch)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, attr->ino);
-    return f && kernel_size_is_below(&f->size, attr);
+    return f && kernel_size_is_below(&f->size, attr, epoch);
 }
 
 void pages_on_extended(struct page_table *t, uint64_t ino, uint64_t size)

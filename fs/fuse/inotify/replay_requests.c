@@ -148,7 +148,8 @@ static int report(const struct diverted *d, const char *name)
                                .fuse = d->fuse,
                                .what = "notify",
                                .ino = d->ino,
-                               .is_statx = worker_self()->asked.statx};
+                               .is_statx = worker_self()->asked.statx,
+                               .epoch = pages_epoch(d->f->caches.pages)};
     struct found found = {0};
     int rc = read_attr(d, name, &found.u.attr);
     if (rc == 0)
@@ -166,13 +167,14 @@ static int serve_setattr(const struct diverted *d)
     atomic_store(&s->setting.until_ns, clock_now_ns() + SETTING_NS_MAX);
     atomic_store(&s->setting.slot, 0);
     atomic_store(&s->setting.ino, d->ino); /* before the read */
+    uint64_t epoch = pages_epoch(pages);
     int rc = read_attr(d, NULL, &attr);
     if (rc < 0)
         return rc;
     atomic_store(&s->setting.slot, attr.slot);
     /* The kernel holds the inode's lock, so this reply must not wait for a drop. */
     if (pages_are_outdated(pages, &attr) ||
-        pages_on_reply(pages, &attr, PAGES_FOR_SETATTR, fuse_req_ctx(d->fuse)->pid,
+        pages_on_reply(pages, &attr, epoch, PAGES_FOR_SETATTR, fuse_req_ctx(d->fuse)->pid,
                        clock_now_ns()) == PAGES_DROP_FIRST)
         return -EAGAIN;
     reply_attr(d->fuse, &attr, 0, false);

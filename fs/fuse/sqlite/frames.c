@@ -145,7 +145,7 @@ static void update_pages(const struct call *send, const struct fs_attr *attr)
 {
     struct frontend *f = send->frontend;
     if (send->u.change.offset + send->u.change.size == attr->size)
-        pages_on_raised(f->caches.pages, attr);
+        pages_on_raised(f->caches.pages, attr, send->epoch);
     drop_soon(f, &(struct fs_change){.ino = send->u.change.ino, .slot = UINT64_MAX, .attr = *attr});
 }
 
@@ -209,6 +209,7 @@ static struct call *prepare_send_locked(struct frontend *f, struct transaction *
                     .patient = true,
                     .skips_room_wait = true},
         .frontend = f,
+        .epoch = pages_epoch(f->caches.pages),
         .refs = 1,
         .fence = {.handle = b->handle, .service = b->service, .is_named = true},
         .u.change = {.ino = b->wal, .offset = b->offset, .size = b->size},

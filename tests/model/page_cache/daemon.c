@@ -18,7 +18,7 @@ static struct fs_attr attr_of(const struct world *w, unsigned version)
     return (struct fs_attr){.ino = INO,
                             .size = v->size,
                             .mtime_ns = v->mtime,
-                            .ctime_ns = version + 1,
+                            .ctime_ns = scenario->hides_order ? VERSIONS - version : version + 1,
                             .mode = S_IFREG | v->mode,
                             .nlink = 1,
                             .slot = version + 1};
@@ -203,7 +203,8 @@ bool daemon_write_back(struct world *w)
     if (!prepare(w, STORE))
         return false;
     const struct fs_attr attr = attr_of(w, ++w->now);
-    pages_on_written(table_of(w), &attr, w->kernel.size < PAGE_BYTES ? w->kernel.size : PAGE_BYTES);
+    pages_on_written(table_of(w), &attr, pages_epoch(table_of(w)),
+                     w->kernel.size < PAGE_BYTES ? w->kernel.size : PAGE_BYTES);
     pages_on_own_change(table_of(w), &attr, true, 0);
     return true;
 }
@@ -213,6 +214,7 @@ bool daemon_write_back(struct world *w)
 static const char *reply_after(struct thread *t, enum job job)
 {
     t->job = (uint8_t)job;
+    t->epoch = job ? t->epoch : 0;
     t->request.stage = job ? HELD : REPLIED;
     return job ? "has its reply held" : "gets a reply";
 }
@@ -227,15 +229,17 @@ static const char *serve_change(struct world *w, struct thread *t)
     const struct fs_attr attr = attr_of(w, w->now);
     enum job job = NO_JOB;
     if (t->call == OWN_TRUNCATE) {
-        pages_on_truncate(table, &attr);
+        struct fs_attr outcome = attr;
+        outcome.slot = 0;
+        pages_on_truncate(table, &outcome, scenario->hides_order ? 0 : attr.slot);
         w->own_truncation = w->now;
     } else if (t->call != OWN_CHMOD) {
         uint64_t from = t->offset < attr.size ? t->offset : attr.size - 1;
         job = pages_on_write(table, INO, &from) ? FOR_WRITE : NO_JOB;
         t->from = (uint8_t)from;
         t->to = (uint8_t)attr.size;
-        pages_on_written(table, &attr, t->offset + 1U);
-    } else if (pages_on_reply(table, &attr, PAGES_FOR_SETATTR, pid_of(w, t), NOW_NS) ==
+        pages_on_written(table, &attr, t->epoch, t->offset + 1U);
+    } else if (pages_on_reply(table, &attr, t->epoch, PAGES_FOR_SETATTR, pid_of(w, t), NOW_NS) ==
                PAGES_DROP_FIRST) {
         job = FOR_REPLY;
     }
@@ -247,8 +251,9 @@ static const char *serve_change(struct world *w, struct thread *t)
 static const char *serve_attributes(struct world *w, struct thread *t, const struct fs_attr *attr)
 {
     enum pages_request request = t->call <= SEEK_TO_END ? PAGES_FOR_READ : PAGES_FOR_OTHER;
-    bool raises = pages_must_raise(table_of(w), attr, false);
-    enum pages_verdict verdict = pages_on_reply(table_of(w), attr, request, pid_of(w, t), NOW_NS);
+    bool raises = pages_must_raise(table_of(w), attr, t->epoch, false);
+    enum pages_verdict verdict =
+        pages_on_reply(table_of(w), attr, t->epoch, request, pid_of(w, t), NOW_NS);
     t->is_early |= verdict == PAGES_REPLY_UNCACHED && w->sweeps > 0;
     if (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED)
         return reply_after(t, raises ? FOR_SIZE : NO_JOB);
@@ -282,6 +287,8 @@ const char *daemon_serve(struct world *w, struct thread *t)
         w->job_thread = (uint8_t)(t - w->threads);
         return daemon_drop(w);
     }
+    if (t->request.stage == SENT)
+        t->epoch = (uint8_t)pages_epoch(table_of(w));
     if (is_own_change(t->call))
         return serve_change(w, t);
     if (t->call == LOCK)
@@ -353,7 +360,7 @@ static void act(struct world *w)
         w->dropper = drop_of(t->from, t->to);
         break;
     case EXTEND:
-        if (pages_must_extend(table, &attr)) {
+        if (pages_must_extend(table, &attr, t->epoch)) {
             w->dropper = drop_of(size - 1U, size);
             w->dropper.size = size;
         } else if (jobs[w->job][w->job_step] == EXTENDED) {
@@ -364,19 +371,19 @@ static void act(struct world *w)
         pages_on_extended(table, INO, size);
         break;
     case END_DROP:
-        pages_end_drop(table, INO, reported);
+        pages_end_drop(table, INO, reported, t->epoch);
         break;
     case END_WRITE:
         pages_end_write(table, INO, true);
         break;
     case RAISE:
-        if (pages_must_raise(table, &attr, true))
+        if (pages_must_raise(table, &attr, t->epoch, true))
             w->dropper.size = size;
         else
             w->job_step++;
         break;
     case RAISED:
-        pages_on_raised(table, &attr);
+        pages_on_raised(table, &attr, t->epoch);
         break;
     case INVALIDATE:
         w->dropper.voids = true;

@@ -65,6 +65,7 @@ struct scenario {
     bool is_serial;   /* only one thread makes calls */
     bool is_writable; /* the file has an O_RDWR descriptor */
     bool preempts;    /* other steps can run between a read's page lookup and its copy */
+    bool hides_order; /* the ctime falls, and the slot of an own truncation is unknown */
 };
 
 /* Returns BIT(finding) of all findings. Stops at one outside @expected, and prints its history. */

@@ -46,7 +46,7 @@ struct thread {
     struct message request;
     uint8_t call;  /* enum event */
     uint8_t first; /* the version at the start of the call */
-    uint8_t job;
+    uint8_t job, epoch;
     uint8_t change;           /* for pages_end_refresh() */
     uint8_t offset, from, to; /* of a write: the kernel's offset, and the range to drop */
     uint8_t drops;            /* BIT(page) */
@@ -101,7 +101,7 @@ struct world {
     uint8_t readers;        /* BIT(thread) of those that have read; only with CHMOD */
     uint8_t findings;
 
-    uint8_t table[376];
+    uint8_t table[400];
 };
 
 extern const struct scenario *scenario;

@@ -395,6 +395,82 @@ Test(dropper, a_resent_truncation_waits_for_a_notification_of_the_old_size)
     close(file);
 }
 
+/* Returns when the reply to a stat with @size waits for its notification. */
+static pthread_t begin_blocked_stat(uint64_t ino, uint64_t size)
+{
+    pthread_t caller;
+    is_blocking = true;
+    write_back_file(local_backend_frontend(backend), ino, block_drops, 0);
+    cr_assert_eq(set_size(ino, size).error, 0);
+    cr_assert_eq(pthread_create(&caller, NULL, size_of_file, NULL), 0);
+    await_reason(WAIT_PAGES);
+    return caller;
+}
+
+Test(dropper, a_queued_notification_is_omitted_only_if_it_precedes_a_truncation)
+{
+    uint64_t ino = fill(3);
+    pthread_t caller = begin_blocked_stat(ino, 100);
+    cr_expect_eq(ftruncate(file, 1), 0);
+    is_blocking = false;
+    cr_assert_eq(pthread_join(caller, NULL), 0);
+    cr_expect_eq(cached_size(), 1);
+
+    caller = begin_blocked_stat(ino, 50);
+    kernel_holds(&local_backend_frontend(backend)->inodes, ino); /* voids the reply */
+    is_blocking = false;
+    cr_assert_eq(pthread_join(caller, NULL), 0);
+    cr_expect_eq(cached_size(), 50);
+    close(file);
+}
+
+Test(dropper, a_stat_that_has_waited_during_a_truncation_raises_the_size)
+{
+    pthread_t caller;
+    struct frontend *f = local_backend_frontend(backend);
+    uint64_t ino = fill(3);
+    local_backend_stop_reads(backend, true);
+    cr_assert_eq(pthread_create(&caller, NULL, size_of_file, NULL), 0);
+    local_backend_wait_held(backend, 1);
+    const struct fs_outcome truncated = set_size(ino, 3);
+    pages_on_truncate(f->caches.pages, &truncated.attr, 0);
+    cr_expect_eq(set_size(ino, 50).error, 0);
+    kernel_holds(&f->inodes, ino); /* voids the reply */
+    local_backend_hold(backend, false);
+    cr_assert_eq(pthread_join(caller, NULL), 0);
+    cr_expect_eq(cached_size(), 50);
+    close(file);
+}
+
+static void *create_link_name(void *unused)
+{
+    char path[256];
+    (void)unused;
+    snprintf(path, sizeof path, "%s/link", local_backend_mountpoint(backend));
+    return (void *)(intptr_t)close(creat(path, 0600));
+}
+
+Test(dropper, a_queued_notification_does_not_undo_a_create_that_truncates)
+{
+    void *rc;
+    pthread_t creator;
+    uint64_t ino = fill(0);
+    pthread_t caller = begin_blocked_stat(ino, 100);
+    local_backend_hold(backend, true);
+    cr_assert_eq(pthread_create(&creator, NULL, create_link_name, NULL), 0);
+    local_backend_wait_held(backend, 1);
+    struct fs_command link = {
+        .op = FS_LINK, .ino = ino, .parent = FS_ROOT_INO, .name = "link", .name_size = 4};
+    cr_expect_eq(local_backend_apply(backend, &link).error, 0);
+    local_backend_hold(backend, false);
+    cr_assert_eq(pthread_join(creator, &rc), 0);
+    cr_expect_null(rc);
+    is_blocking = false;
+    cr_assert_eq(pthread_join(caller, NULL), 0);
+    cr_expect_eq(cached_size(), 0);
+    close(file);
+}
+
 static void *write_one(void *context)
 {
     const int *fd = context;

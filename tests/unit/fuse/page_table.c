@@ -27,6 +27,11 @@ static void stop(void)
 
 TestSuite(page_table, .init = start, .fini = stop);
 
+static uint64_t epoch(void)
+{
+    return pages_epoch(table);
+}
+
 static void open_and_read(int flags)
 {
     (void)pages_on_open(table, &file, flags, flags == O_RDONLY);
@@ -51,7 +56,7 @@ static bool change(uint64_t ino, uint64_t old_size)
 
 static enum pages_verdict reply_to(pid_t thread, enum pages_request request)
 {
-    return pages_on_reply(table, &file, request, thread, now_ns);
+    return pages_on_reply(table, &file, epoch(), request, thread, now_ns);
 }
 
 static enum pages_verdict reply(void)
@@ -62,7 +67,7 @@ static enum pages_verdict reply(void)
 static void drop_for_reply(void)
 {
     (void)pages_begin_drop(table, INO, &file);
-    pages_end_drop(table, INO, &file);
+    pages_end_drop(table, INO, &file, epoch());
 }
 
 static void map_file(void)
@@ -119,8 +124,8 @@ Test(page_table, a_newer_size_or_mtime_waits_for_a_drop)
         cr_expect(pages_are_outdated(table, &file));
         cr_expect_eq(reply(), PAGES_DROP_FIRST);
         cr_expect(pages_begin_drop(table, INO, &file));
-        cr_expect_eq(pages_must_extend(table, &file), size > 100);
-        pages_end_drop(table, INO, &file);
+        cr_expect_eq(pages_must_extend(table, &file, epoch()), size > 100);
+        pages_end_drop(table, INO, &file, epoch());
         pages_on_fill(table, INO, READER, now_ns);
         cr_expect_eq(reply(), PAGES_REPLY);
     }
@@ -145,7 +150,7 @@ Test(page_table, no_reply_overtakes_a_running_drop)
     cr_assert(pages_begin_drop(table, INO, NULL));
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
     cr_expect_not(pages_on_open(table, &file, O_RDONLY, true));
-    pages_end_drop(table, INO, NULL);
+    pages_end_drop(table, INO, NULL, epoch());
     cr_expect_eq(reply(), PAGES_REPLY);
 }
 
@@ -155,7 +160,7 @@ Test(page_table, the_size_is_raised_for_a_cached_descriptor_without_pages)
     resize(200);
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
     cr_expect_not(pages_begin_drop(table, INO, &file));
-    cr_expect(pages_must_extend(table, &file));
+    cr_expect(pages_must_extend(table, &file, epoch()));
 }
 
 Test(page_table, a_write_that_keeps_the_mtime_is_still_dropped)
@@ -193,60 +198,111 @@ Test(page_table, pages_of_an_unchanged_file_survive_close_and_chmod)
     cr_expect(pages_on_open(table, &file, O_RDONLY, true));
 }
 
-/* This host truncates the file, which moves its ctime by @step_ns. Returns the old attributes. */
-static struct fs_attr truncate_after(int64_t step_ns)
+#define BUFFERED_SLOT UINT64_MAX
+
+struct request_in_flight {
+    struct fs_attr attr;
+    uint64_t epoch;
+};
+
+/* Returns a request that has read the file before its truncation, which moves the ctime. */
+static struct request_in_flight shrink_after(int seconds)
 {
     file.ctime_ns = 1000 * NS_PER_S;
     file.slot++;
     resize(100);
     open_and_read(O_RDWR);
-    struct fs_attr before = file;
+    struct request_in_flight before = {file, epoch()};
     resize(1);
-    file.ctime_ns += (uint64_t)step_ns;
-    file.slot++;
-    pages_on_truncate(table, &file);
+    file.ctime_ns += (uint64_t)seconds * NS_PER_S;
     return before;
+}
+
+static void truncate_here(bool is_buffered)
+{
+    struct fs_attr outcome = file;
+    outcome.slot = 0;
+    file.slot++;
+    pages_on_truncate(table, &outcome, is_buffered ? 0 : file.slot);
+}
+
+static void expect_raise(struct request_in_flight request, bool is_raised)
+{
+    cr_expect_eq(pages_must_raise(table, &request.attr, request.epoch, true), is_raised);
+    cr_expect_eq(pages_must_extend(table, &request.attr, request.epoch), is_raised);
+}
+
+static void expect_raise_even_if_buffered(struct request_in_flight request, bool is_raised)
+{
+    expect_raise(request, is_raised);
+    request.attr.slot = BUFFERED_SLOT;
+    expect_raise(request, is_raised);
 }
 
 Test(page_table, an_overtaken_size_is_not_restored_whatever_its_ctime)
 {
-    for (int64_t seconds = -60; seconds <= 60; seconds += 60) {
-        struct fs_attr before = truncate_after(seconds * (int64_t)NS_PER_S);
-        cr_expect_not(pages_must_raise(table, &before, true), "%d s", (int)seconds);
-        cr_expect_not(pages_must_extend(table, &before), "%d s", (int)seconds);
+    for (int seconds = -60; seconds <= 60; seconds += 6) {
+        for (int is_buffered = 0; is_buffered <= 1; is_buffered++) {
+            struct request_in_flight before = shrink_after(seconds);
+            truncate_here(is_buffered);
+            expect_raise_even_if_buffered(before, false);
+        }
+        struct request_in_flight before = shrink_after(seconds);
+        (void)change(INO, 100);
+        cr_assert_eq(reply(), PAGES_REPLY_UNCACHED);
+        expect_raise_even_if_buffered(before, false);
     }
-}
-
-Test(page_table, the_ctime_orders_a_truncation_whose_slot_is_unknown)
-{
-    struct fs_attr before = truncate_after(60 * NS_PER_S);
-    file.slot = 0;
-    pages_on_truncate(table, &file);
-    struct fs_attr streamed = {.ino = INO, .size = 50};
-    pages_on_outcome(table, &streamed);
-    cr_expect_not(pages_must_extend(table, &before));
-    cr_expect(pages_must_extend(table, &streamed));
-}
-
-Test(page_table, an_earlier_write_can_have_the_slot_of_a_buffered_truncation)
-{
-    struct fs_attr before = truncate_after(0);
-    before.slot = file.slot;
-    cr_expect_not(pages_must_raise(table, &before, true));
 }
 
 Test(page_table, a_file_grows_after_the_clocks_were_set_back)
 {
-    (void)truncate_after(0);
-    resize(50);
-    file.ctime_ns -= 6 * NS_PER_S;
-    (void)change(INO, 0);
-    cr_expect(pages_must_raise(table, &file, true));
+    for (int is_buffered = 0; is_buffered <= 1; is_buffered++) {
+        (void)shrink_after(0);
+        truncate_here(is_buffered);
+        resize(50);
+        file.ctime_ns -= 6 * NS_PER_S;
+        expect_raise_even_if_buffered((struct request_in_flight){file, epoch()}, true);
+        struct fs_attr streamed = {.ino = INO, .size = 50};
+        cr_expect(pages_must_extend(table, &streamed, epoch()));
+    }
+}
 
-    resize(60);
-    pages_on_outcome(table, &file);
-    file.slot = UINT64_MAX; /* as read from the write buffer */
-    cr_expect(pages_must_raise(table, &file, true));
+Test(page_table, a_size_from_before_a_transfer_is_not_restored)
+{
+    struct request_in_flight before = shrink_after(0);
+    pages_on_installed(table);
+    file.slot = 0;
+    cr_assert_eq(reply_to(READER, PAGES_FOR_SETATTR), PAGES_REPLY_UNCACHED);
+    expect_raise_even_if_buffered(before, false);
+}
+
+Test(page_table, the_size_of_a_closed_file_is_not_restored_after_its_next_open)
+{
+    file.slot++;
+    struct request_in_flight before = {file, epoch()};
+    resize(1);
+    truncate_here(false);
+    open_and_read(O_RDWR);
+    expect_raise_even_if_buffered(before, false);
+}
+
+Test(page_table, an_overtaken_reply_with_a_later_ctime_hides_no_truncation)
+{
+    struct request_in_flight before = shrink_after(-60);
+    before.attr.size = 0;
+    (void)change(INO, 100);
+    (void)pages_on_reply(table, &before.attr, before.epoch, PAGES_FOR_READ, OTHER, now_ns);
+    cr_expect(pages_are_truncated(table, &file));
+}
+
+Test(page_table, a_slot_proves_that_an_earlier_request_includes_a_truncation)
+{
+    struct request_in_flight request = shrink_after(0);
+    truncate_here(false);
+    resize(50);
+    file.slot++;
+    request.attr = file;
+    expect_raise(request, true);
 }
 
 Test(page_table, a_smaller_size_is_reported_without_a_notification)
@@ -266,7 +322,7 @@ Test(page_table, an_older_snapshot_is_not_taken_for_a_truncation)
     resize(200);
     drop_for_reply();
     pages_on_fill(table, INO, READER, now_ns);
-    cr_expect_eq(pages_on_reply(table, &older, PAGES_FOR_READ, OTHER, now_ns), PAGES_DROP_FIRST);
+    cr_expect_eq(pages_on_reply(table, &older, 0, PAGES_FOR_READ, OTHER, now_ns), PAGES_DROP_FIRST);
 }
 
 Test(page_table, a_late_drop_does_not_extend_a_truncated_file)
@@ -275,13 +331,13 @@ Test(page_table, a_late_drop_does_not_extend_a_truncated_file)
     resize(200);
     struct fs_attr longer = file;
     resize(0);
-    pages_on_truncate(table, &file);
+    pages_on_truncate(table, &file, 0);
     (void)pages_begin_drop(table, INO, &longer);
-    cr_expect_not(pages_must_extend(table, &longer));
-    pages_end_drop(table, INO, &longer);
+    cr_expect_not(pages_must_extend(table, &longer, 0));
+    pages_end_drop(table, INO, &longer, 0);
     resize(50);
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
-    cr_expect(pages_must_extend(table, &file));
+    cr_expect(pages_must_extend(table, &file, epoch()));
 }
 
 Test(page_table, new_permissions_reach_the_kernel_unless_another_thread_reads)
@@ -360,7 +416,7 @@ Test(page_table, a_truncated_file_is_not_queued_until_it_has_its_old_size)
     cr_expect_not(change(INO, 0));
     resize(100);
     cr_expect(change(INO, 0));
-    cr_expect(pages_must_extend(table, &file), "a short READ may have lowered the size");
+    cr_expect(pages_must_extend(table, &file, epoch()), "a short READ may have lowered the size");
 }
 
 Test(page_table, a_change_that_a_reply_has_conveyed_is_dropped_late)
@@ -404,7 +460,7 @@ static void take_over(void)
 static void expect_drop_and_extension(void)
 {
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
-    cr_expect(pages_must_extend(table, &file));
+    cr_expect(pages_must_extend(table, &file, epoch()));
     drop_for_reply();
     cr_expect_eq(reply(), PAGES_REPLY);
 }
@@ -470,11 +526,11 @@ Test(page_table, a_mapped_file_keeps_its_pages_after_their_writeback)
     cr_expect(pages_on_open(table, &file, O_RDONLY, true));
     cr_expect(pages_need_notification(table, &file));
     cr_expect_eq(reply(), PAGES_KEEP);
-    cr_expect(pages_must_raise(table, &file, true), "the kernel's size was only assumed");
-    pages_on_raised(table, &file);
+    cr_expect(pages_must_raise(table, &file, epoch(), true), "the kernel's size was only assumed");
+    pages_on_raised(table, &file, epoch());
     cr_expect_eq(reply(), PAGES_KEEP);
-    cr_expect_not(pages_must_raise(table, &file, true));
-    cr_expect_not(pages_must_extend(table, &file));
+    cr_expect_not(pages_must_raise(table, &file, epoch(), true));
+    cr_expect_not(pages_must_extend(table, &file, epoch()));
     cr_expect_eq(reply_to(READER, PAGES_FOR_SETATTR), PAGES_DROP_FIRST);
     pages_on_release(table, INO, O_RDWR);
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
@@ -549,7 +605,7 @@ Test(page_table, an_append_can_raise_the_kernels_size_above_any_size_of_the_file
     resize(0);
     (void)change(INO, 100);
     resize(50);
-    pages_on_written(table, &file, 150);
+    pages_on_written(table, &file, epoch(), 150);
     resize(120);
     pages_on_installed(table);
     pages_on_settled(table, 1);
@@ -558,7 +614,7 @@ Test(page_table, an_append_can_raise_the_kernels_size_above_any_size_of_the_file
 
 static bool must_raise(void)
 {
-    return pages_must_raise(table, &file, false);
+    return pages_must_raise(table, &file, epoch(), false);
 }
 
 Test(page_table, no_reply_is_assumed_to_have_raised_the_size_of_an_open_file)
@@ -568,7 +624,7 @@ Test(page_table, no_reply_is_assumed_to_have_raised_the_size_of_an_open_file)
     resize(200);
     cr_expect_eq(reply(), PAGES_REPLY);
     cr_expect(must_raise());
-    pages_on_raised(table, &file);
+    pages_on_raised(table, &file, epoch());
     cr_expect_not(must_raise());
     resize(300);
     pages_on_release(table, INO, O_WRONLY);
@@ -595,7 +651,7 @@ Test(page_table, raising_the_size_voids_no_reply_that_the_kernel_needs)
     file.uid--;
     pages_on_fill(table, INO, READER, now_ns);
     cr_expect_not(must_raise(), "old pages");
-    cr_expect(pages_must_raise(table, &file, true));
+    cr_expect(pages_must_raise(table, &file, epoch(), true));
     pages_on_installed(table);
     cr_expect_not(must_raise());
     cr_assert(pages_on_sweep(table, INO, PAGES_DROP));
@@ -609,7 +665,7 @@ Test(page_table, a_drop_raises_the_size_of_an_earlier_reply_up_to_a_truncation)
     cr_assert_eq(reply_to(OTHER, PAGES_FOR_OTHER), PAGES_REPLY_UNCACHED);
     resize(50);
     (void)change(INO, 100);
-    cr_expect_not(pages_must_raise(table, &longer, true));
+    cr_expect_not(pages_must_raise(table, &longer, 0, true));
     cr_expect_eq(pages_take_reported_size(table, INO), 50);
     cr_expect_eq(pages_take_reported_size(table, INO), 0);
 }
