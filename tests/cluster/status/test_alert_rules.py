@@ -130,8 +130,10 @@ def each_alert_on_a_counter_fires_from_real_samples(c):
         for name, cause in causes.items():
             cause()
             wait_until(lambda: name in firing(), 20, name + " fires")
-        check("PaxfsStorageIncidents" in firing(), firing())
+        # A scrape that takes over 200 ms fails, which interrupts an alert on a gauge.
+        wait_until(lambda: "PaxfsStorageIncidents" in firing(), 20, "the repair still raises its alert")
         paxfs(c, 2, "incidents", "acknowledge")
+        check(metrics(c, 2)["paxfs_unacknowledged_repairs"] == 0, "the repair is not acknowledged")
         wait_until(lambda: "PaxfsStorageIncidents" not in firing(), 20, "the acknowledged alert ends")
 
 
