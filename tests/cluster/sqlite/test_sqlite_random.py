@@ -3,7 +3,7 @@
 One host at a time runs a service of several processes. Each commit takes the next number and stores a random token,
 which the process records outside the mount once the commit has returned. PAXFS_SEED repeats the random choices, but
 not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each kind occurs once."""
-import contextlib, fcntl, mmap, os, random, signal, sqlite3, time
+import contextlib, fcntl, mmap, os, random, re, signal, sqlite3, time
 
 import light_member, outages, seeds
 from harness import PAXFS, check, note, run, test, wait_until
@@ -11,6 +11,8 @@ from services import Exited, Services
 
 ROWS, PROCESSES, COMMITS_MAX = 300, 3, 1 << 18
 BUSY = "database is locked", "locking protocol"
+# integrity_check reports EIO (code 8458) in its text, and then the unread pages as faults. Only the first line counts.
+READ_FAILED = re.compile(r".*\n.*(failed to get page|unable to get the page. error code=8458)")
 LIMIT_S = 60 + 20 * int(os.environ.get("PAXFS_FAULTS", 9))
 # Older versions lose commits on any filesystem: if a checkpoint runs beside another process's commit (the "WAL-reset
 # bug"), and in a recovery after ROLLBACK TO has undone overwritten frames.
@@ -110,6 +112,8 @@ class Client:
         lost = [number for number, token in enumerate(confirmed) if token and stored.get(number) != token]
         check(not lost, "confirmed commits are lost: %s" % lost)
         verdict = self.one("PRAGMA integrity_check")
+        if READ_FAILED.match(verdict):
+            raise sqlite3.DatabaseError(verdict)
         check(verdict == "ok", "the database is corrupt: " + verdict)
         self.query()
 
