@@ -11,7 +11,7 @@
 
 static double weight_of(const struct load *l)
 {
-    return l->calls * ACTIVITY_CALL_BYTES + l->bytes_read + l->bytes_written;
+    return l->calls * (double)ACTIVITY_CALL_BYTES + l->bytes_read + l->bytes_written;
 }
 
 static double growth(const msgpack_object *before, const msgpack_object *after, const char *key)
