@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/libc.h"
 #include "base/limits.h"
 #include "base/linux/mountinfo.h"
 #include "fs/fuse/system/caller.h"
