@@ -98,7 +98,9 @@ class Sqlite(Program):
                 DELETE FROM t WHERE n <= (SELECT max(n) FROM t) - %d; COMMIT""" % (BODY, ROWS)
 
     def _query(self, directory, *commands):
-        return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 600000" db "$@"', *commands)
+        """The busy timeout must be shorter than the limit for a step: if the mount ends while SQLite recovers db-wal,
+        SQLite takes the error of each lock request for a conflict."""
+        return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 120000" db "$@"', *commands)
 
     def step(self, tops):
         """The given hosts write concurrently, so a fault of the locks would lose a row."""
