@@ -40,6 +40,8 @@ root=$1/root PATH=$PATH:/sbin:/bin
 echo $$ >"$2/cgroup.procs"
 mount -t proc proc "$root/proc"
 mount -o bind,ro /proc/sys "$root/proc/sys"
+# These settings belong to the machine's own network namespace. Docker must write those of IPv6, if the kernel has it.
+mount --bind /proc/sys/net "$root/proc/sys/net"
 mount -t sysfs sysfs "$root/sys"
 mount -t tmpfs tmpfs "$root/dev"
 mkdir "$root/dev/shm" "$root/dev/pts"
