@@ -25,6 +25,7 @@ DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per mem
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
 MIRROR_MIB = 16
+SLACK_MIB = 192               # `slack` in state/shares.h, for a disk of this size
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
@@ -149,6 +150,7 @@ class Soak:
         self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources")),
                          SqliteWal(top), self.top_log, self.upload]
         self._fill_mirror()
+        self._fill_slack()
         self.resources = Resources(c, SURVIVOR)
 
     def _fill_mirror(self):
@@ -161,6 +163,14 @@ class Soak:
             run("dd", "if=/dev/urandom", "of=" + c.mnt(c.voters()[-1], "ballast"), "bs=1M", "count=%d" % BALLAST_MIB)
         check(self._log_batches() <= before + 1, "a stalled log is still being written")
         c.release_disk(SURVIVOR)
+
+    def _fill_slack(self):
+        """The store's file never shrinks, so its size reflects the slowest checkpoint so far, until it includes all the
+        space that is reserved for freed pages. Unless it does so from the start, a late slow checkpoint resembles a
+        leak. A real leak within that space shows in the resource `used`."""
+        path = self.c.mnt(SURVIVOR, "slack")
+        run("dd", "if=/dev/urandom", "of=" + path, "bs=1M", "count=%d" % SLACK_MIB, "conv=fsync")
+        run("rm", path)
 
     def _log_batches(self):
         return metric(self.c, SURVIVOR, "log_batches_total")

@@ -7,10 +7,11 @@ from trees import MIB, read
 LEGEND = """Sizes are in MiB. Hits are the faults of a host that was using write-behind.
 Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
 From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
-On disk: store, wal, and disk (the whole state directory)."""
+On disk: store, used (the store without its free pages), wal, and disk (the whole state directory)."""
 # The permitted rise of each resource from the second third of the run to the last: an amount, plus a share.
 RISES = {"private": (1, 0.05), "mapped": (4, 0.1), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
-         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (4, 0.1), "wal": (16, 0), "disk": (16, 0.05)}
+         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (4, 0.1), "used": (4, 0.1),
+         "wal": (16, 0), "disk": (16, 0.05)}
 MINUTES_MIN = 30 # in a shorter run, the log and the caches are still filling
 TABLE_ROWS = 12
 
@@ -54,12 +55,13 @@ class Resources:
         """@progress: the first columns, which must include `minute`."""
         c, k = self.c, self.k
         check(c.pid(k) == self.pid, "the daemon of n%d has restarted" % k)
-        memory = c.status(k)["memory"]
+        status = c.status(k)
+        memory, space = status["memory"], status["space"]
         sizes = dict(resident_bytes(self.pid),
                      buffers=memory["bytes_held"] + memory["bytes_clients"] + memory["bytes_queued"],
                      watchers=memory["bound_parts"]["watchers"] + memory["bound_parts"]["diffs"],
                      store=allocated_bytes(c.state(k, "store.*", "*")), wal=allocated_bytes(c.state(k, "wal", "*")),
-                     disk=c.disk_usage(k).used)
+                     used=space["store_bytes"] - space["store_free_bytes"], disk=c.disk_usage(k).used)
         values = dict({name: size / MIB for name, size in sizes.items()},
                       threads=len(os.listdir("/proc/%d/task" % self.pid)),
                       fds=len(os.listdir("/proc/%d/fd" % self.pid)))
@@ -93,13 +95,13 @@ class Resources:
             return
         rising, third = [], len(self.samples) // 3
         for name, (amount, share) in RISES.items():
-            # The kernel evicts pages of the store at any time, so their median depends on the rest of the machine.
-            level = max if name == "mapped" else statistics.median
-            before, after = (level(sample[name] for sample in part)
-                             for part in (self.samples[-2 * third:-third], self.samples[-third:]))
+            # The kernel evicts pages of the store at any time, so their peak is compared with the size of the file.
+            base, level = ("store", max) if name == "mapped" else (name, statistics.median)
+            before = statistics.median(sample[base] for sample in self.samples[-2 * third:-third])
+            after = level(sample[name] for sample in self.samples[-third:])
             limit = before * (1 + share) + amount
-            print("%8s: %s %.1f in the second third, %.1f in the last; limit %.1f" % (
-                name, level.__name__, before, after, limit))
+            print("%8s: %s %.1f in the last third; limit %.1f, from the median %.1f of %s in the second" % (
+                name, level.__name__, after, limit, before, base))
             if after > limit:
                 rising.append(name)
         check(not rising, "these resources of n%d do not level off: %s" % (self.k, ", ".join(rising)))
