@@ -126,12 +126,14 @@ def open_files_and_cached_names_follow_an_incremental_transfer(c):
 @test(up=False, limit=120)
 def a_host_without_room_for_the_changes_replaces_its_store(c):
     victim, other = prepare(c)
-    c.stop(victim)
-    if c.filesystem != "ext4":  # their longer log is collected only after a start, which would make room
+    if c.filesystem == "ext4":  # a log that is collected later would make room
+        wait_until(lambda: c.status(victim)["log"]["segments"] == 1, 20, "the log is collected")
+    else:  # their longer log is collected only after a start
+        c.stop(victim)
         size = len(os.listdir(c.state(victim, "wal")))
         c.start(victim)
         wait_until(lambda: len(os.listdir(c.state(victim, "wal"))) < size, 20, "the log is collected")
-        c.stop(victim)
+    c.stop(victim)
     outrun_logs(c, victim, other)
     if c.filesystem == "ext4":  # room for the spool only
         fill_from_outside(c, victim, DISK // 16 + HOT_MIB * MIB * 3 // 2)
