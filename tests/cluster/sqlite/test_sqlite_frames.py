@@ -128,7 +128,7 @@ def await_call(c, process):
 
 @test()
 def a_kill_sends_no_frames_after_a_broken_lock(c):
-    check_successor(c, lambda w, _: (w.process.kill(), await_call(c, w.process)))
+    check_successor(c, lambda w, _: w.process.end())
 
 
 @test()
