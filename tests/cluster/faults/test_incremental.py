@@ -128,7 +128,7 @@ def a_host_without_room_for_the_changes_replaces_its_store(c):
     victim, other = prepare(c)
     if c.filesystem == "ext4":  # a log that is collected later would make room
         wait_until(lambda: c.status(victim)["log"]["segments"] == 1, 20, "the log is collected")
-    else:  # their longer log is collected only after a start
+    else:  # the longer log of a larger disk is collected only after a start
         c.stop(victim)
         size = len(os.listdir(c.state(victim, "wal")))
         c.start(victim)

@@ -123,12 +123,14 @@ def check_successor(c, event):
 
 
 def await_call(c, process):
-    wait_until(lambda: str(process.pid) in outages.paxfs(c, 2, "ps").output, 20, "the call waits")
+    """The close of a killed process may wait only until the daemon's next tick."""
+    wait_until(lambda: process.has_exited() or str(process.pid) in outages.paxfs(c, 2, "ps").output, 20,
+               "the call has reached the daemon")
 
 
 @test()
 def a_kill_sends_no_frames_after_a_broken_lock(c):
-    check_successor(c, lambda w, _: w.process.end())
+    check_successor(c, lambda w, _: (w.process.kill(), await_call(c, w.process)))
 
 
 @test()
