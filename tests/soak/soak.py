@@ -25,7 +25,9 @@ DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per mem
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
 MIRROR_MIB = 16
-SLACK_MIB = 192               # `slack` in state/shares.h, for a disk of this size
+# The space that such a disk reserves for freed pages (state/shares.h). The store's file never shrinks, and its size
+# reflects the slowest checkpoint so far. Unless it includes this space from the start, a late one resembles a leak.
+SLACK_MIB = 192
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
@@ -150,7 +152,7 @@ class Soak:
         self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources")),
                          SqliteWal(top), self.top_log, self.upload]
         self._fill_mirror()
-        self._fill_slack()
+        self._write_and_delete(SLACK_MIB)
         self.resources = Resources(c, SURVIVOR)
 
     def _fill_mirror(self):
@@ -164,13 +166,19 @@ class Soak:
         check(self._log_batches() <= before + 1, "a stalled log is still being written")
         c.release_disk(SURVIVOR)
 
-    def _fill_slack(self):
-        """The store's file never shrinks, so its size reflects the slowest checkpoint so far, until it includes all the
-        space that is reserved for freed pages. Unless it does so from the start, a late slow checkpoint resembles a
-        leak. A real leak within that space shows in the resource `used`."""
+    def _write_and_delete(self, mib):
         path = self.c.mnt(SURVIVOR, "slack")
-        run("dd", "if=/dev/urandom", "of=" + path, "bs=1M", "count=%d" % SLACK_MIB, "conv=fsync")
+        run("dd", "if=/dev/urandom", "of=" + path, "bs=1M", "count=%d" % mib, "conv=fsync")
         run("rm", path)
+
+    def _check_reuse(self):
+        """Free pages that cannot be reused are a leak which the resource `used` does not show."""
+        before = self.c.status(SURVIVOR)["space"]
+        mib = before["store_free_bytes"] // MIB * 7 // 8
+        self._write_and_delete(mib)
+        growth = (self.c.status(SURVIVOR)["space"]["store_bytes"] - before["store_bytes"]) / MIB
+        print("%d MiB were written into free pages, and the store grew by %.1f MiB" % (mib, growth))
+        check(growth <= 4, "the store of n%d does not reuse its free pages" % SURVIVOR)
 
     def _log_batches(self):
         return metric(self.c, SURVIVOR, "log_batches_total")
@@ -194,6 +202,7 @@ class Soak:
                                           calls=self.counts["checked calls"],
                                           steps=sum(program.returned for program in self.programs))
             self._expire(0)
+            self._check_reuse()
             self._check_detection()
             self._check_stores()
         finally:

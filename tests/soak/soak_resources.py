@@ -9,9 +9,9 @@ Resident memory: private, mapped (the store), shared (with paxfs-holder), files 
 From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
 On disk: store, used (the store without its free pages), wal, and disk (the whole state directory)."""
 # The permitted rise of each resource from the second third of the run to the last: an amount, plus a share.
-RISES = {"private": (1, 0.05), "mapped": (4, 0.1), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
-         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (4, 0.1), "used": (4, 0.1),
-         "wal": (16, 0), "disk": (16, 0.05)}
+RISES = {"private": (1, 0.05), "mapped": (8, 0), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
+         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (8, 0), "used": (4, 0.1),
+         "wal": (16, 0), "disk": (24, 0)}
 MINUTES_MIN = 30 # in a shorter run, the log and the caches are still filling
 TABLE_ROWS = 12
 
