@@ -141,10 +141,17 @@ void claimer_hurry(struct claimer *c, struct barrier_position barrier, struct cl
 
 /* ---- which directories and files to claim ---- */
 
+/* No other directory may evict the root. The feature level can rise only while no host has a claim,
+ * and the root's pause keeps the hosts from claiming again. */
+static uint64_t index_of(uint64_t dir)
+{
+    return dir == FS_ROOT_INO ? CLAIMER_DIRECTORIES : dir % CLAIMER_DIRECTORIES;
+}
+
 /* The entry of @dir. It evicts the entry of another directory with the same hash. */
 static struct claimer_directory *directory_of(struct claimer *c, uint64_t dir)
 {
-    struct claimer_directory *d = &c->directories[dir % CLAIMER_DIRECTORIES];
+    struct claimer_directory *d = &c->directories[index_of(dir)];
     if (d->dir != dir)
         *d = (struct claimer_directory){.dir = dir};
     return d;
@@ -236,7 +243,7 @@ static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
 
 static bool is_paused(const struct claimer *c, uint64_t dir, uint64_t now_ns)
 {
-    const struct claimer_directory *d = &c->directories[dir % CLAIMER_DIRECTORIES];
+    const struct claimer_directory *d = &c->directories[index_of(dir)];
     return d->dir == dir && now_ns < d->pause.until_ns;
 }
 

@@ -108,7 +108,7 @@ struct claimer {
         uint64_t cookie;  /* where the next claim continues its search for unparented files */
         uint32_t changes; /* synchronous changes since the last claim */
         struct claimer_pause pause;
-    } directories[CLAIMER_DIRECTORIES];
+    } directories[CLAIMER_DIRECTORIES + 1]; /* the last entry is the root's */
 
     struct claimer_file {
         uint64_t ino, used_ns;

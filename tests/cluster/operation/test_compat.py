@@ -2,7 +2,7 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import contextlib, errno, fcntl, glob, json, os, random, signal, subprocess, sys, time
+import contextlib, errno, fcntl, functools, glob, json, os, random, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
 import harness, light_member, memory, outages, seeds
@@ -11,7 +11,7 @@ from harness import check, note, run, test, wait_until
 from light_member import CHUNK, LIGHT
 from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTEENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LEVEL, NINTH, PREVIOUS,
                       RELEASED, SECOND, SEVENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade, await_write_behind,
-                      check_no_quarantine, extract, finish, level, next_programs, released_programs)
+                      check_no_quarantine, extract, finish, level, next_programs, released_programs, up_at_level_14)
 from reports import ask
 from unconfirmed import ATTEMPTS, fsync, is_soon
 from writers import Load, check_stall
@@ -19,6 +19,7 @@ from writers import Load, check_stall
 TIMED = True # tests run alone unless they set alone=False
 
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
+CLAIMER_DIRECTORIES = 64 # as in fs/writebehind/claimer.h
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 
@@ -513,6 +514,32 @@ def the_json_keys_and_metrics_of_version_0_14_still_exist(c: harness.Cluster) ->
 @test(up=False, alone=False)
 def the_json_keys_and_metrics_of_version_0_14_2_still_exist(c: harness.Cluster) -> None:
     check_names_with_light_member(c, LAST)
+
+
+def directory_sharing_the_entry_of_the_root(c: harness.Cluster, k: int) -> str:
+    """A new directory on node @k whose inode number has the hash of the root's in fs/writebehind/claimer.c."""
+    for number in range(1000):
+        path = c.mnt(k, "n%d-%d" % (k, number))
+        os.mkdir(path)
+        if os.stat(path).st_ino % CLAIMER_DIRECTORIES == 1:
+            return path
+    raise harness.Failed("no new directory on n%d has the hash of the root" % k)
+
+
+@test(up=False, alone=False)
+def the_level_rises_while_hosts_keep_claiming_directories(c: harness.Cluster) -> None:
+    def change(directory: str) -> None:
+        os.mkdir(directory + "/new")
+        os.rmdir(directory + "/new")
+    up_at_level_14(c)
+    directories = {k: directory_sharing_the_entry_of_the_root(c, k) for k in c.numbers()}
+    c.stop(3)
+    c.start(3)
+    with light_member.repeating(*(functools.partial(change, path) for path in directories.values())):
+        for k in directories:
+            await_write_behind(c, k)
+        finish(c, 3)
+    wait_until(lambda: all(level(c, k) == LEVEL for k in directories), 20, "all hosts have the current feature level")
 
 
 @test(up=False)

@@ -102,6 +102,14 @@ Test(claimer, claims_nothing_for_a_second_after_a_recall_of_all_claims)
     cr_expect(claims_after_change_in(DIR, 0));
 }
 
+Test(claimer, no_directory_displaces_the_pause_after_a_recall_of_all_claims)
+{
+    applied((struct claimer_generation){.number = 1, .wanted = FS_ROOT_INO});
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+    for (uint64_t dir = DIR; dir < DIR + CLAIMER_DIRECTORIES; dir++)
+        cr_assert_not(claims_after_change_in(dir, 0) || claims_after_change_in(dir, 0));
+}
+
 Test(claimer, begins_a_new_generation_when_the_numbers_are_exhausted)
 {
     applied((struct claimer_generation){.number = 1, .applied = TERM_CHANGES_MAX - 1});
