@@ -20,6 +20,7 @@ TIMED = True # tests run alone unless they set alone=False
 
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
 CLAIMER_DIRECTORIES = 64 # as in fs/writebehind/claimer.h
+ROOT_INO = 1
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 
@@ -521,7 +522,7 @@ def directory_sharing_the_entry_of_the_root(c: harness.Cluster, k: int) -> str:
     for number in range(1000):
         path = c.mnt(k, "n%d-%d" % (k, number))
         os.mkdir(path)
-        if os.stat(path).st_ino % CLAIMER_DIRECTORIES == 1:
+        if os.stat(path).st_ino % CLAIMER_DIRECTORIES == ROOT_INO:
             return path
     raise harness.Failed("no new directory on n%d has the hash of the root" % k)
 
