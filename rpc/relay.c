@@ -25,6 +25,11 @@ uint32_t relay_hears(const struct relay_link *links, uint32_t count, uint64_t no
     return mask;
 }
 
+bool relay_is_witness(const struct relay_link *witness, uint32_t target, uint64_t now_ns)
+{
+    return is_heard(witness, now_ns) && (witness->hears & bit(target));
+}
+
 /* A link that heals carries the two directions' lost bytes again at different times: hearing it is
  * not yet being heard. */
 static bool is_reached(const struct relay_link *link, uint32_t self, uint64_t now_ns)
@@ -46,8 +51,8 @@ int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, 
     uint32_t ends = bit(self) | bit(target);
     for (uint32_t i = 0; i < count; i++) {
         bool is_proved = (links[i].proved & ends) == ends;
-        if (i == self || i == target || !is_heard(&links[i], now_ns) ||
-            !(links[i].hears & bit(target)) || (is_direct && !is_proved))
+        if (i == self || i == target || !relay_is_witness(&links[i], target, now_ns) ||
+            (is_direct && !is_proved))
             continue;
         int rank = (links[i].is_light ? 0 : 2) + is_proved;
         if (rank > best || (rank == best && (int)i == current)) {

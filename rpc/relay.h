@@ -29,6 +29,9 @@ struct relay_link {
 /* The mask of the members that are heard. */
 uint32_t relay_hears(const struct relay_link *links, uint32_t count, uint64_t now_ns);
 
+/* Member @witness is heard, and has said that it hears @target. */
+bool relay_is_witness(const struct relay_link *witness, uint32_t target, uint64_t now_ns);
+
 /* The index of the member that should pass on messages to @target; -1: the own connection does, or
  * nobody can. @current is kept while it can, but light members rank last, and otherwise a
  * member with proved links to both ends ranks first; -1: none yet. Such a member also relays

@@ -120,6 +120,16 @@ static void describe_links(const struct transport *t, struct relay_link links[ME
     }
 }
 
+bool transport_is_heard_by_others(const struct transport *t, uint32_t member, uint64_t now_ns)
+{
+    struct relay_link links[MEMBERS_MAX];
+    describe_links(t, links);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (i != member && relay_is_witness(&links[i], member, now_ns))
+            return true;
+    return false;
+}
+
 void relaying_on_connected(struct transport *t, uint32_t index, uint64_t now)
 {
     struct relay_link links[MEMBERS_MAX];

@@ -157,6 +157,8 @@ const struct transit *transport_transit(struct transport *t, bool polls, uint64_
 /* For how long TCP can pause on the connection to @member because of congestion, even if this host
  * moves no bulk data itself. 0: the path is free, or there is no connection. */
 uint64_t transport_stall_ns(const struct transport *t, uint32_t member);
+/* Returns true if another member reports that it hears @member. This can precede a relay. */
+bool transport_is_heard_by_others(const struct transport *t, uint32_t member, uint64_t now_ns);
 
 /* These refusals have no flag in PEER_REFUSE, so their beginnings are part of the wire format. */
 #define HELLO_LOST_LOG   "this host lost its log and is waiting to rejoin under a new node ID"

@@ -24,8 +24,17 @@ static bool responds(const struct host *h, uint32_t seat, const struct transport
     if (!peer->connected || h->peers[seat].status.disk_short)
         return false;
     uint64_t silence_ns = RECALL_SILENCE_NS + transport_stall_ns(h->transport, seat);
-    return now_ns < peer->last_received_ns + silence_ns || peer->relayed_by ||
-           is_delayed(h, seat, now_ns);
+    return now_ns < peer->last_received_ns + silence_ns || is_delayed(h, seat, now_ns) ||
+           transport_is_heard_by_others(h->transport, seat, now_ns);
+}
+
+/* A full queue can drop all packets of one connection, which then shows no sign of congestion. */
+static bool link_explains_delay(const struct host *h, uint32_t seat, uint64_t now_ns)
+{
+    struct transport_peer_view peer;
+    transport_view(h->transport, seat, &peer);
+    bool is_silent = peer.connected && now_ns >= peer.last_received_ns + RECALL_SILENCE_NS;
+    return is_silent || is_delayed(h, seat, now_ns) || transport_stall_ns(h->transport, seat) > 0;
 }
 
 static bool is_stalled(struct inquired_member *m, uint64_t applied, uint64_t since_ns,
@@ -117,7 +126,7 @@ void buffer_inquiry_tick(void *inquiry)
     for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++) {
         struct inquired_member *m = &q->members[seat];
         if (m->asked_ns != 0 && now_ns < m->delayed_ns + REPLY_NS &&
-            (is_delayed(q->host, seat, now_ns) || transport_stall_ns(q->host->transport, seat) > 0))
+            link_explains_delay(q->host, seat, now_ns))
             m->delayed_ns = now_ns;
     }
 }

@@ -271,15 +271,33 @@ def buffered_writes_are_seen_beside_a_synchronous_write_at_2_mbit(c):
     check_observers(c, beside_large_write("-in-the-top-directory"))
 
 
+@contextlib.contextmanager
+def after_the_link_falls(hosts, stream):
+    """The window is still that of the fast link, as when any other traffic begins."""
+    stream.write(4 * MIB)
+    limit_link(hosts[1])
+    stream.write(768 * KIB)
+    yield
+
+
 @test(nodes=1, up=False, verify=False, alone=True, limit=240)
 def buffered_writes_are_seen_after_the_link_falls_to_2_mbit(c):
-    """The window is still that of the fast link, as when any other traffic begins."""
+    check_observers(c, after_the_link_falls)
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def buffered_writes_are_seen_while_only_the_leader_hears_the_writer(c):
+    """The buffers fill the link's queue on their way to the leader. It can then drop each packet for the observer,
+    including the retransmissions. This lasts longer than the wait for a reply on a free link."""
     @contextlib.contextmanager
     def load(hosts, stream):
-        stream.write(4 * MIB)
-        limit_link(hosts[1])
-        stream.write(768 * KIB)
-        yield
+        neighbor = "%s dev eth0" % hosts[2].address
+        with after_the_link_falls(hosts, stream):
+            hosts[1].run("ip neighbor replace %s lladdr 02:00:00:00:00:01" % neighbor)
+            repair = Call("the repair", lambda: hosts[1].run(
+                "sleep 3 && ip neighbor del %s && tc qdisc replace dev eth0 root pfifo" % neighbor))
+            yield
+            repair.result()
     check_observers(c, load)
 
 
