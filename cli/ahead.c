@@ -62,12 +62,14 @@ int command_ahead(int argc, char **argv)
         usage_refuse(usage, EXIT_FAILED);
     if (locate_state_dir(given, state_dir) < 0)
         return EXIT_FAILED;
-    if (!set || acknowledges)
+    if (acknowledges) {
         asking_catch_up(state_dir);
-    if (acknowledges)
         return asking_print(state_dir, "ahead_acknowledge", NULL,
                             as_json ? print_json : render_acknowledged);
+    }
     print_value *print = as_json ? print_json : render_ahead;
-    return set ? change(state_dir, arguments_switch(set), print)
-               : asking_print(state_dir, "ahead", NULL, print);
+    if (set)
+        return change(state_dir, arguments_switch(set), print);
+    asking_catch_up_or_warn(state_dir);
+    return asking_print(state_dir, "ahead", NULL, print);
 }

@@ -210,7 +210,7 @@ static int list_quotas(struct target *t)
 {
     if ((t->dir ? locate(t) : locate_state_dir(t->state, t->state_dir)) < 0)
         return EXIT_FAILED;
-    asking_catch_up(t->state_dir);
+    asking_catch_up_or_warn(t->state_dir);
     int code = t->dir ? list_one(t, false) : list_all(t);
     return print_finish("quota list") < 0 ? EXIT_FAILED : code;
 }

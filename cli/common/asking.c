@@ -189,6 +189,13 @@ bool asking_catch_up(const char *state_dir)
     return asking_progress(state_dir) == ASKING_CURRENT;
 }
 
+void asking_catch_up_or_warn(const char *state_dir)
+{
+    if (!asking_catch_up(state_dir) && isatty(STDERR_FILENO))
+        complain("warning: this host has no quorum or is behind, so the answer may be out of date; "
+                 "run the command on another host");
+}
+
 bool asking_has_reason(const msgpack_object *status, const char *code)
 {
     const msgpack_object_array *reasons = admin_get_array(status, "reasons");

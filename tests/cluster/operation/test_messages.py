@@ -6,7 +6,8 @@ from csi_driver import Driver
 from docker_client import Plugin
 from harness import BIN, PAXFS, check, run, test, wait_end, wait_until
 from hosts import Network
-from outages import paxfs, reasons
+from outages import cut, paxfs, reasons
+from terminal import on_terminal
 from volumes import data, refused, volume
 
 KEY = "ab" * 32
@@ -219,3 +220,15 @@ def a_repeated_flock_keeps_its_age(c):
         before = wait_until(age, 10, "the lock is a second old")
         fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
         check(age() >= before, "the age was reset")
+
+
+@test()
+def a_host_without_a_quorum_warns_of_old_settings_only_on_a_terminal(c):
+    def warns(command):
+        return "may be out of date" in on_terminal(PAXFS, *command, "--state", c.state(3))
+    commands = ("quota", "list"), ("ahead",)
+    check(not any(map(warns, commands)), "a warning appears in a working cluster")
+    with cut(c, 3):
+        for command in commands:
+            check(warns(command), "%s gives no warning" % command[0])
+            check("warning" not in paxfs(c, 3, *command).output, "%s warns a script" % command[0])
