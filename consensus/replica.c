@@ -248,7 +248,9 @@ static bool is_coming(struct replica *r, uint32_t leader, uint64_t now_ns,
     /* Once slots have been fetched, what arrives is probably more of those. */
     bool follows_proposals = r->is_behind ? r->decided == r->received : r->decided >= r->received;
     uint64_t since_ns = r->received_ns > r->lacking_ns ? r->received_ns : r->lacking_ns;
-    if (follows_proposals && transit_is_arriving(o->transit, leader, since_ns))
+    /* Behind a relay, the proposal may have been lost before the relay began, or never sent. */
+    if (follows_proposals && transit_is_arriving(o->transit, leader, since_ns) &&
+        !(o->transit->presumed >> leader & 1))
         r->coming_until_ns = now_ns + GAP_NS;
     if (follows_proposals && now_ns < r->coming_until_ns)
         return true;

@@ -27,13 +27,14 @@ static void add_second_hop(struct transport *t, uint32_t member, bool polls, uin
     if (t->loaded_until_ns == 0 || now_ns >= t->loaded_until_ns + 2 * SECOND_HOP_NS)
         return;
     *sending_ns = p->relayed.older_ns;
+    t->transit.presumed |= (uint32_t)(*arriving_ns == 0) << member;
     if (*arriving_ns == 0 || *arriving_ns > p->relayed.older_ns)
         *arriving_ns = p->relayed.older_ns;
 }
 
 const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns)
 {
-    t->transit.congested = 0;
+    t->transit.congested = t->transit.presumed = 0;
     t->transit.is_supplying = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct connection *c = path_to(t, i, now_ns);

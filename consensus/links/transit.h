@@ -20,6 +20,8 @@ struct transit {
     /* Set while a message from the member is partly received. The reply to a request that was sent
      * at this time or later can be queued behind that message. */
     uint64_t arriving_ns[MEMBERS_MAX];
+    /* Mask of the members whose `arriving_ns` is only presumed, because a relay hides the link. */
+    uint32_t presumed;
     /* Mask of the members whose packets wait in a full queue, which other traffic can fill too. */
     uint32_t congested;
     /* This host is sending older data, as for a catch-up. Any other host would be as loaded by it.

@@ -87,6 +87,30 @@ def a_pair_of_nodes_cut_from_each_other_stalls_no_mount_and_loses_nothing(c):
 
 
 @test(limit=150)
+def a_follower_cut_from_the_leader_after_a_large_write_does_not_stall(c):
+    """After bulk data, a follower presumes that the link beyond its relay is busy. The slots that it missed before the
+    relay began are not on their way, though."""
+    leader = c.leader()
+    for follower in 2 * [k for k in (1, 2, 3) if k != leader]:
+        with open(c.mnt(leader, "large"), "wb") as f:
+            f.write(bytes(32 * MIB))
+            os.fsync(f.fileno())
+        load = Load(c, (1, 2, 3))
+        load.await_progress()
+        c.cut(leader, follower)
+        try:
+            deadline = now() + 2
+            while now() < deadline:
+                load.await_progress(5)
+        finally:
+            c.heal()
+        load.end()
+        check_stall(load)
+        wait_until(lambda: not any(m.get("relayed_by") for k in (leader, follower) for m in c.status(k)["members"]),
+                   20, "the relay has ended")
+
+
+@test(limit=150)
 def a_leader_cut_from_everybody_is_replaced_and_comes_back(c):
     load = Load(c, (1, 2, 3))
     load.await_progress()

@@ -438,6 +438,27 @@ static uint64_t patience_ns(const struct transit *transit)
     return now_ns - began_ns;
 }
 
+Test(paxos, waits_for_a_missing_proposal_only_while_data_is_seen_to_arrive)
+{
+    const struct transit transits[] = {{.arriving_ns[1] = 1},
+                                       {.arriving_ns[1] = 1, .presumed = 1 << 1}};
+    const struct message heartbeat = {.kind = MESSAGE_HEARTBEAT,
+                                      .heartbeat = {.ballot = {1, 2}, .decided_through = 5}};
+    for (const struct transit *t = transits; t < transits + ARRAY_COUNT(transits); t++) {
+        bool has_fetched = false;
+        start();
+        for (int beat = 0; beat < 10; beat++) {
+            now_ns += TRANSIT_BEAT_NS;
+            step((struct event){.kind = EVENT_MESSAGE,
+                                .transit = t,
+                                .message = {.from = 1, .message = &heartbeat}});
+            step((struct event){.kind = EVENT_FLUSH, .transit = t, .durable = 1});
+            has_fetched |= sent(MESSAGE_FETCH) != NULL;
+        }
+        cr_expect_eq(has_fetched, t->presumed != 0);
+    }
+}
+
 Test(paxos, waits_for_10_s_for_a_leader_or_a_candidate_whose_messages_are_delayed)
 {
     static const struct {
