@@ -28,13 +28,16 @@ static bool responds(const struct host *h, uint32_t seat, const struct transport
            transport_is_heard_by_others(h->transport, seat, now_ns);
 }
 
-/* A full queue can drop all packets of one connection, which then shows no sign of congestion. */
-static bool link_explains_delay(const struct host *h, uint32_t seat, uint64_t now_ns)
+/* A full queue can drop all packets of one connection, which then shows no sign of congestion.
+ * That excuses only one request, because a wrong MTU lets each report silence its connection. */
+static bool link_explains_delay(const struct buffer_inquiry *q, uint32_t seat, uint64_t now_ns)
 {
+    const struct host *h = q->host;
     struct transport_peer_view peer;
     transport_view(h->transport, seat, &peer);
     bool is_silent = peer.connected && now_ns >= peer.last_received_ns + RECALL_SILENCE_NS;
-    return is_silent || is_delayed(h, seat, now_ns) || transport_stall_ns(h->transport, seat) > 0;
+    return (is_silent && !q->members[seat].is_repeated) || is_delayed(h, seat, now_ns) ||
+           transport_stall_ns(h->transport, seat) > 0;
 }
 
 static bool is_stalled(struct inquired_member *m, uint64_t applied, uint64_t since_ns,
@@ -50,6 +53,7 @@ static bool is_stalled(struct inquired_member *m, uint64_t applied, uint64_t sin
 static void ask(struct buffer_inquiry *q, uint32_t seat, uint64_t now_ns)
 {
     const struct peer_message get = {.kind = PEER_REPORT_GET, .report_get = {.number = now_ns}};
+    q->members[seat].is_repeated = q->members[seat].asked_ns != 0;
     q->members[seat].asked_ns = q->members[seat].delayed_ns = now_ns;
     transport_send(q->host->transport, UINT32_C(1) << seat, &get);
 }
@@ -126,7 +130,7 @@ void buffer_inquiry_tick(void *inquiry)
     for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++) {
         struct inquired_member *m = &q->members[seat];
         if (m->asked_ns != 0 && now_ns < m->delayed_ns + REPLY_NS &&
-            link_explains_delay(q->host, seat, now_ns))
+            link_explains_delay(q, seat, now_ns))
             m->delayed_ns = now_ns;
     }
 }

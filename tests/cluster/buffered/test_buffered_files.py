@@ -208,7 +208,7 @@ def mount_buffered(host):
 
 def limit_link(host):
     """With a longer queue, the host would lose its read lease, and then buffer nothing."""
-    host.run("tc qdisc add dev eth0 root tbf rate 2mbit burst 4kb limit 20kb")
+    host.run("tc qdisc replace dev eth0 root tbf rate 2mbit burst 4kb limit 20kb")
 
 
 def seen_by_read(host, name):

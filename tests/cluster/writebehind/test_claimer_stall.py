@@ -1,5 +1,5 @@
 """The other hosts wait at most 2 s for a directory whose claimer has failed."""
-import fcntl, os, signal, threading, time
+import fcntl, functools, os, signal, threading, time
 
 from call_ledger import read_file
 from harness import PAXFS, STALL_MAX_S, check, note, now, run, test, wait_until
@@ -41,6 +41,38 @@ def other_hosts_stall_at_most_2_s_when_a_claimer_fails(c):
 @test(up=False)
 def other_hosts_stall_at_most_2_s_when_a_claimer_that_is_the_leader_fails(c):
     measure(c, c.leader)
+
+
+@test(nodes=5)
+def a_snapshot_gives_up_on_claimers_whose_reports_are_always_lost(c):
+    """Each report silences its connection, which is then replaced. The other hosts keep hearing the claimers."""
+    observer, *claimers, _ = [k for k in c.members() if k != c.leader()]
+    stop = threading.Event()
+
+    def append(directory):
+        with open(os.path.join(directory, "log"), "ab", 0) as log:
+            while not stop.wait(0.2):
+                log.write(b"x")
+
+    def take_snapshot(name):
+        began = now()
+        run(PAXFS, "snapshot", "create", name, "--state", c.state(observer), timeout=60)
+        return now() - began
+    writers = [Call("a writer", functools.partial(append, c.claim(k, "of-%d" % k))) for k in claimers]
+    try:
+        snapshots = []
+        for k in claimers:
+            c.drop_large_packets(observer, 2500, peer=k)
+            snapshots.append(Call("a snapshot", functools.partial(take_snapshot, "after-%d" % k)))
+            time.sleep(1) # so that the two connections never end together
+        took = max(snapshot.result() for snapshot in snapshots)
+        note("%.1f s" % took)
+        check(took < 15, "a snapshot took %.1f s" % took)
+    finally:
+        stop.set()
+        c.heal()
+    for writer in writers:
+        writer.result()
 
 
 def is_locked(path):
