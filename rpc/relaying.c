@@ -8,6 +8,10 @@
 #include "rpc/transport_internal.h"
 #include "rpc/urgent.h"
 
+/* The other end can begin its relay later, and its replies are lost until then. The messages of
+ * this time are therefore not presumed to be in transit (rpc/tracking.c). */
+#define SETTLING_NS NS_PER_S
+
 static void send_to(const struct transport *t, struct peer *p, const struct peer_message *m,
                     uint64_t sent_ns, bool is_urgent)
 {
@@ -75,7 +79,8 @@ void relaying_set(struct transport *t, uint32_t index, int relay)
     if (relay == p->relay)
         return;
     p->relay = relay;
-    p->relayed.older_ns = p->relayed.newer_ns = p->relayed.noted_ns = clock_now_ns();
+    p->relayed.noted_ns = clock_now_ns();
+    p->relayed.older_ns = p->relayed.newer_ns = p->relayed.noted_ns + SETTLING_NS;
     if (relay >= 0)
         log_event(LOG_WARN, "event=relay_started peer=%s by=%s", transport_name_of(t, index),
                   transport_name_of(t, (uint32_t)relay));

@@ -4,11 +4,15 @@
 
 #define SECOND_HOP_NS (8 * NS_PER_S) /* two commands of 1 MiB at 2 Mbit/s */
 
-static struct connection *path_to(const struct transport *t, uint32_t member, uint64_t now_ns)
+static struct connection *working_connection(const struct peer *p, uint64_t now_ns)
 {
-    const struct peer *p = &t->peers[member];
-    struct connection *c = p->relay >= 0 ? t->peers[p->relay].live : p->live;
-    return c && now_ns <= connection_heard_ns(c) + HEARS_NS ? c : NULL;
+    return p->live && now_ns <= connection_heard_ns(p->live) + HEARS_NS ? p->live : NULL;
+}
+
+static void note_arrivals(struct transit *transit, uint32_t member, const struct connection *c)
+{
+    transit->arriving_ns[member] = c ? connection_arriving_ns(c) : 0;
+    transit->congested |= (uint32_t)(c && connection_is_congested(c)) << member;
 }
 
 /* The link beyond a relay cannot be observed. While bulk data flows, a message and its reply
@@ -37,16 +41,24 @@ const struct transit *transport_transit(struct transport *t, bool polls, uint64_
     t->transit.congested = t->transit.presumed = 0;
     t->transit.is_supplying = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct connection *c = path_to(t, i, now_ns);
-        t->transit.arriving_ns[i] = c ? connection_arriving_ns(c) : 0;
-        t->transit.congested |= (uint32_t)(c && connection_is_congested(c)) << i;
+        const struct peer *p = &t->peers[i];
+        struct connection *c = working_connection(p->relay >= 0 ? &t->peers[p->relay] : p, now_ns);
+        note_arrivals(&t->transit, i, c);
         if (polls)
             t->transit.sending_ns[i] = c ? connection_sending_ns(c) : 0;
-        if (c && t->peers[i].relay >= 0)
+        if (c && p->relay >= 0)
             add_second_hop(t, i, polls, now_ns);
         t->transit.is_supplying |= transit_is_sending(&t->transit, i, t->supplied_ns);
     }
     return &t->transit;
+}
+
+const struct transit *transport_direct_arrivals(struct transport *t, uint64_t now_ns)
+{
+    t->direct.congested = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        note_arrivals(&t->direct, i, working_connection(&t->peers[i], now_ns));
+    return &t->direct;
 }
 
 uint64_t transport_stall_ns(const struct transport *t, uint32_t member)

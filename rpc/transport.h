@@ -154,6 +154,9 @@ bool transport_flush(struct transport *t);
 /* What is in transit; valid until the next call. Only if it @polls the sockets, it updates what is
  * being sent. */
 const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns);
+/* What is arriving on the direct connections, for the messages that are never relayed: all but
+ * PEER_PAXOS. Valid until the next call. */
+const struct transit *transport_direct_arrivals(struct transport *t, uint64_t now_ns);
 /* For how long TCP can pause on the connection to @member because of congestion, even if this host
  * moves no bulk data itself. 0: the path is free, or there is no connection. */
 uint64_t transport_stall_ns(const struct transport *t, uint32_t member);

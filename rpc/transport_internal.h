@@ -85,7 +85,7 @@ struct transport {
     struct join_request *joins;          /* not answered yet */
     uint32_t join_count;
     struct peer peers[MEMBERS_MAX];
-    struct transit transit;
+    struct transit transit, direct;
     uint64_t supplied_ns;     /* when it last sent bulk data other than new commands */
     uint64_t loaded_until_ns; /* a connection has recently carried bulk data */
     struct member_proof own_proof;

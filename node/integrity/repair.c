@@ -219,7 +219,7 @@ void repair_tick(void *repair)
     bool may_mend =
         next_seat(r, &seat) && (r->failed_ns == 0 || now_ns - r->failed_ns >= REPAIR_REST_NS);
     if (r->phase == REPAIR_ASKED &&
-        transit_is_arriving(transport_transit(h->transport, false, now_ns), r->seat, r->asked_ns))
+        transit_is_arriving(transport_direct_arrivals(h->transport, now_ns), r->seat, r->asked_ns))
         r->awaited_ns = now_ns;
     if (r->phase == REPAIR_ASKED && now_ns - r->awaited_ns >= REPAIR_ANSWER_NS)
         ask(r);

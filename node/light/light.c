@@ -117,7 +117,7 @@ struct fetch_sources light_sources(const struct host *h)
         sources.leader |= (uint32_t)is_leader << seat;
         sources.round_trip_ns[seat] = peer.round_trip_us * 1000;
     }
-    sources.transit = transport_transit(h->transport, false, clock_now_ns());
+    sources.transit = transport_direct_arrivals(h->transport, clock_now_ns());
     sources.absent = roster_data(h) & ~sources.members;
     return sources;
 }

@@ -82,7 +82,7 @@ static void after_install(void *context, struct store *former)
 static bool is_arriving(void *context, uint64_t node, uint64_t sent_ns)
 {
     const struct host *h = ((const struct snapshots *)context)->host;
-    return transit_is_arriving(transport_transit(h->transport, false, clock_now_ns()),
+    return transit_is_arriving(transport_direct_arrivals(h->transport, clock_now_ns()),
                                roster_seat_of(h, node), sent_ns);
 }
 

@@ -15,7 +15,7 @@
 
 static bool is_delayed(const struct host *h, uint32_t seat, uint64_t now_ns)
 {
-    return transit_is_delayed(transport_transit(h->transport, false, now_ns), seat);
+    return transit_is_delayed(transport_direct_arrivals(h->transport, now_ns), seat);
 }
 
 static bool responds(const struct host *h, uint32_t seat, const struct transport_peer_view *peer,
@@ -53,8 +53,9 @@ static bool is_stalled(struct inquired_member *m, uint64_t applied, uint64_t sin
 static void ask(struct buffer_inquiry *q, uint32_t seat, uint64_t now_ns)
 {
     const struct peer_message get = {.kind = PEER_REPORT_GET, .report_get = {.number = now_ns}};
-    q->members[seat].is_repeated = q->members[seat].asked_ns != 0;
-    q->members[seat].asked_ns = q->members[seat].delayed_ns = now_ns;
+    struct inquired_member *m = &q->members[seat];
+    m->is_repeated = m->asked_ns != 0 && now_ns < m->delayed_ns + REPLY_NS + PEER_IDLE_NS;
+    m->asked_ns = m->delayed_ns = now_ns;
     transport_send(q->host->transport, UINT32_C(1) << seat, &get);
 }
 

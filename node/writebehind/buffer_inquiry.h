@@ -16,7 +16,7 @@ struct buffer_inquiry {
         uint64_t node;
         uint64_t confirmed_ns; /* its writes that returned before this time are confirmed */
         uint64_t asked_ns;     /* the time and number of the request without a reply; 0: none */
-        bool is_repeated;      /* the request before that one had no reply either */
+        bool is_repeated;      /* a request shortly before that one had no reply either */
         uint64_t delayed_ns;   /* the last time that the link could explain the missing reply */
         uint64_t next_ns;      /* the earliest time of the next request */
         uint64_t applied, applied_ns; /* its applied slot, and when that was first seen */

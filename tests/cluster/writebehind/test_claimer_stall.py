@@ -58,6 +58,7 @@ def a_snapshot_gives_up_on_claimers_whose_reports_are_always_lost(c):
         began = now()
         run(PAXFS, "snapshot", "create", name, "--state", c.state(observer), timeout=60)
         return now() - began
+    write(c.mnt(c.leader(), "large"), bytes(64 << 20)) # the observer then presumes that relayed links are busy
     writers = [Call("a writer", functools.partial(append, c.claim(k, "of-%d" % k))) for k in claimers]
     try:
         snapshots = []

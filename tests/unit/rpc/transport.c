@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/prng.h"
 #include "rpc/relay.h"
 #include "tests/support/net.h"
@@ -1125,6 +1126,29 @@ static void open_with_pair_apart(void)
     for (uint32_t i = 0; i < 3; i++)
         net_open(&net, i);
     TURN_UNTIL(net_is_up(&net, 0, 1) && net_is_up(&net, 1, 2));
+}
+
+static bool presumes_transit_beside_bulk_data(void)
+{
+    struct peer_message large = large_submit();
+    net_send(&net, 1, 1, &large);
+    return transport_transit(net.nodes[0].transport, true, clock_now_ns())->presumed == 1 << 2;
+}
+
+Test(transport, transit_is_presumed_neither_before_both_ends_relay_nor_for_direct_messages)
+{
+    uint64_t began_ns = clock_now_ns(); /* shortly before the relay */
+    open_with_pair_apart();
+    while (!is_relayed(0, 2)) {
+        began_ns = clock_now_ns();
+        net_turn(&net);
+    }
+    TURN_UNTIL(presumes_transit_beside_bulk_data());
+    struct transport *t = net.nodes[0].transport;
+    uint64_t now_ns = clock_now_ns();
+    cr_expect_not(
+        transit_is_sending(transport_transit(t, true, now_ns), 2, began_ns + NS_PER_S - 1));
+    cr_expect_not(transit_is_delayed(transport_direct_arrivals(t, now_ns), 2));
 }
 
 Test(transport, a_pair_that_is_not_connected_talks_through_a_third_until_it_is)
