@@ -289,13 +289,14 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     }
     change->asked = r;
     DL_APPEND(all->changes, change);
-    if (change->command.op == FS_SNAPSHOT)
-        change->since_ns = returned_begin(all->returned);
+    change->since_ns = clock_now_ns();
     uint64_t waited_ns = admin_get_u64(params, "waited_ns", UINT64_MAX);
     if (waited_ns < change->since_ns) {
         change->attempt_end_ns = change->since_ns + ATTEMPT_NS;
         change->since_ns -= waited_ns;
     }
+    if (change->command.op == FS_SNAPSHOT) /* the claimers reply during the no-op */
+        (void)returned_are_confirmed(all->returned, change->since_ns);
     submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 

@@ -83,13 +83,6 @@ bool returned_are_confirmed(struct returned *r, uint64_t since_ns)
     return !must_wait;
 }
 
-uint64_t returned_begin(struct returned *r)
-{
-    uint64_t now_ns = clock_now_ns();
-    (void)returned_are_confirmed(r, now_ns);
-    return now_ns;
-}
-
 struct later_command {
     struct later_command *next;
     struct returned *returned;

@@ -40,11 +40,9 @@ bool returned_are_applied(struct returned *r, uint64_t *last);
  * nothing. */
 bool returned_are_in_doubt(struct returned *r);
 
-/* Call it before submitting the no-op, so that the claimers reply meanwhile. Returns the time for
- * returned_are_confirmed(). */
-uint64_t returned_begin(struct returned *r);
 /* The no-op is applied. Returns true once a new command would follow the buffered writes that had
- * returned at @since_ns, on all hosts that respond. Call it every tick. */
+ * returned at @since_ns, on all hosts that respond. Call it every tick. An earlier call only sends
+ * the requests sooner. */
 bool returned_are_confirmed(struct returned *r, uint64_t since_ns);
 /* As host_submit(), but after a no-op and that wait. @done must not be NULL. */
 void returned_submit(struct returned *r, const struct fs_command *command, host_done done,
