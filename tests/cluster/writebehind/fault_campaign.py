@@ -102,7 +102,8 @@ class Round:
     def _hold(self, rng):
         time.sleep(rng.uniform(0, 0.3 if self.is_held_for_visitors else 1.5))
         # Each read waits for the data that was written before it. While the writers fill the leader's links, that
-        # takes seconds for each file, and a directory can have a hundred.
+        # takes seconds for each file, and a directory can have a hundred. These rounds therefore do not prove that
+        # reads make progress beside a saturated link.
         if slow_link in self.faults.values():
             for work in self.works:
                 work.pause(SATURATION_S)
