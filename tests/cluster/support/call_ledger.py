@@ -31,7 +31,7 @@ class Ledger(ctypes.Structure):
     _fields_ = [("accounts", Account * WRITERS_MAX),
                 ("is_down", ctypes.c_bool * NODES_MAX), # calls on these hosts may fail
                 ("is_created", ctypes.c_bool), ("visit_at", ctypes.c_double), ("sprint_until", ctypes.c_double),
-                ("pause_at", ctypes.c_double), ("visitor_has_read_all", ctypes.c_bool), ("must_stop", ctypes.c_bool)]
+                ("visitor_has_read_all", ctypes.c_bool), ("must_stop", ctypes.c_bool)]
 
 
 class FreedWhileOpen(OSError):
@@ -80,9 +80,6 @@ class Writer:
 
     def run(self, calls_per_s):
         while not self.work.ledger.must_stop:
-            if now() >= self.work.ledger.pause_at:
-                time.sleep(0.01)
-                continue
             call = self.script.call(self.account.returned)
             try:
                 self._check_old_contents(call)
@@ -273,7 +270,7 @@ class Work:
         self.seed, self.large_share, self.uses_flock = rng.getrandbits(60), large_share, rng.random() < 0.5
         self.hosts = [claimer] * rng.choice((1, 1, 2, WRITERS_MAX - 1)) + [visitor] # of each writer
         self.ledger = multiprocessing.RawValue(Ledger)
-        self.ledger.visit_at = self.ledger.pause_at = float("inf")
+        self.ledger.visit_at = float("inf")
         self.problems = os.path.join(cluster.dir, "problems")
         self.node_ids = {member["name"]: member["node_id"] for member in cluster.status(claimer)["members"]}
         self.processes = []
@@ -292,13 +289,6 @@ class Work:
     def sprint(self, seconds):
         """The writers make no pauses for this time."""
         self.ledger.sprint_until = now() + seconds
-
-    def pause(self, delay_s):
-        """After this time, the writers start no call until resume()."""
-        self.ledger.pause_at = min(self.ledger.pause_at, now() + delay_s)
-
-    def resume(self):
-        self.ledger.pause_at = float("inf")
 
     def expect_down(self, k):
         """Call before host @k loses its mount."""

@@ -14,7 +14,6 @@ HIT_SHARE_MIN = 0.5    # of all faults, those that must hit a host that is using
 ATTEMPTS_MAX = 8       # for each kind of fault to hit such a host once
 CLAIM_WAIT_S = 2       # a host that does not use write-behind by then has been denied its read lease
 SPRINT_S = 0.08        # the writers do not pause when a fault begins, so that calls are in flight
-SATURATION_S = 10      # for how long the writers may fill a slow link while a visitor has not read all files
 ROUNDS_PER_CLUSTER = 12
 ADDED_NODES_MAX = 4    # the harness reserves addresses for this many
 
@@ -80,8 +79,6 @@ class Round:
         """Returns, for each victim, whether it was using write-behind."""
         with concurrent.futures.ThreadPoolExecutor() as pool:
             hits = {k: pool.submit(self._inject, k, random.Random(self.random.random())) for k in self.faults}
-        for work in self.works:
-            work.resume()
         self.works[0].check()
         return {k: hit.result() for k, hit in hits.items()}
 
@@ -101,12 +98,6 @@ class Round:
 
     def _hold(self, rng):
         time.sleep(rng.uniform(0, 0.3 if self.is_held_for_visitors else 1.5))
-        # Each read waits for the data that was written before it. While the writers fill the leader's links, that
-        # takes seconds for each file, and a directory can have a hundred. These rounds therefore do not prove that
-        # reads make progress beside a saturated link.
-        if slow_link in self.faults.values():
-            for work in self.works:
-                work.pause(SATURATION_S)
         for work in self.works:
             if self.is_held_for_visitors and work.visitor not in self.faults:
                 work.wait_for(lambda: work.ledger.visitor_has_read_all, 15,
