@@ -5,6 +5,7 @@
 #define PAUSE_NS_MIN  (2 * NS_PER_S)
 #define PAUSE_NS_MAX  (32 * NS_PER_S)
 #define PAUSE_NS_SLOW (128 * NS_PER_S) /* after all peers have proved slow */
+#define RESULT_NS     (5 * NS_PER_S)   /* how long a result outlasts the delays */
 #define BYTES_MIN     (512 * KIB) /* exceeds the burst that a rate limiter admits on an idle link */
 
 enum { FACTOR = 4 }; /* a peer must be this many times faster than the leader */
@@ -28,9 +29,18 @@ static uint64_t bytes_needed(const struct comparison *c, uint64_t leader_bytes)
     return bytes > BYTES_MIN ? bytes : BYTES_MIN;
 }
 
+/* What the peer would supply in a whole comparison. Its total is not a fair measure, because the
+ * fetches pause while it is ahead, and a burst from the leader can arrive at the very end. */
+static uint64_t bytes_at_its_rate(const struct compared_peer *p, uint64_t now_ns)
+{
+    uint64_t fetches_ns = p->fetches_ns + (p->is_fetching ? now_ns - p->fetched_ns : 0);
+    return p->bytes * (COMPARISON_NS / NS_PER_MS) / (fetches_ns / NS_PER_MS + 1);
+}
+
 static bool is_faster(const struct comparison *c, const struct compared_peer *p, uint64_t now_ns)
 {
-    if (p->trips == 0 || p->bytes < bytes_needed(c, c->leader_bytes))
+    if (p->trips == 0 || p->bytes < BYTES_MIN ||
+        bytes_at_its_rate(p, now_ns) < bytes_needed(c, c->leader_bytes))
         return false;
     uint64_t trip_ns = (p->trips_ns + (p->pinged_ns ? now_ns - p->pinged_ns : 0)) / p->trips;
     return FACTOR * (trip_ns + c->syncs_ns / c->heartbeats) <= c->delays_ns / c->heartbeats;
@@ -40,6 +50,7 @@ static void start(struct comparison *c, const struct comparison_view *v)
 {
     *c = (struct comparison){.end_ns = v->now_ns + COMPARISON_NS,
                              .pause_ns = c->pause_ns,
+                             .delayed_ns = c->delayed_ns,
                              .faster = c->faster,
                              .peers = v->peers,
                              .receivers = v->receivers};
@@ -51,7 +62,7 @@ static void finish(struct comparison *c, const struct transit *transit, uint64_t
     bool are_slow = true;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct compared_peer *p = &c->at[i];
-        c->faster |= (uint32_t)is_faster(c, p, now_ns) << i;
+        c->faster |= (uint32_t)(is_compared(c, i) && is_faster(c, p, now_ns)) << i;
         are_slow &= !is_compared(c, i) || (p->is_fetching && now_ns > p->fetched_ns + NS_PER_S &&
                                            transit_is_arriving(transit, i, p->fetched_ns));
     }
@@ -75,7 +86,11 @@ static uint32_t ping(struct comparison *c, uint64_t now_ns)
 
 uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_view *v)
 {
-    if (v->delay_ns == 0)
+    /* A link that drops packets causes intermittent delays. If the result ended with each, a
+     * majority would rarely have one at the same time. */
+    if (v->delay_ns != 0)
+        c->delayed_ns = v->now_ns;
+    if (v->peers == 0 || v->now_ns >= c->delayed_ns + RESULT_NS)
         c->faster = 0;
     /* A comparison outlasts a pause in the delays. Otherwise it would begin again after each. */
     if (v->delay_ns == 0 && (c->end_ns == 0 || v->peers == 0)) {
@@ -111,12 +126,11 @@ void comparison_on_pong(struct comparison *c, uint32_t peer, uint64_t decided, u
 /* After a third of the time, the rates so far show that the peer will not supply enough. */
 static bool is_no_faster(const struct comparison *c, const struct compared_peer *p, uint64_t now_ns)
 {
-    const uint64_t whole_ms = COMPARISON_NS / NS_PER_MS, fetches_ms = p->fetches_ns / NS_PER_MS;
+    const uint64_t whole_ms = COMPARISON_NS / NS_PER_MS;
     uint64_t elapsed_ms = (now_ns - (c->end_ns - COMPARISON_NS)) / NS_PER_MS;
     if (p->bytes < BYTES_MIN || elapsed_ms < whole_ms / 3)
         return false;
-    return p->bytes * whole_ms <
-           bytes_needed(c, c->leader_bytes * whole_ms / elapsed_ms) * fetches_ms;
+    return bytes_at_its_rate(p, now_ns) < bytes_needed(c, c->leader_bytes * whole_ms / elapsed_ms);
 }
 
 void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first,

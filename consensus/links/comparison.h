@@ -4,8 +4,8 @@
  * The leader alone cannot distinguish its own slow links from a slow network or slow disks. Idle
  * links always look fast, so round-trip times are not enough either. For COMPARISON_NS, the voter
  * therefore pings each other voter, and repeatedly fetches decided slots from it. A peer is faster
- * if it supplies several times the bytes that arrive from the leader, and if a round trip to it
- * plus a local sync takes a fraction of the leader's delay.
+ * if it supplies bytes at several times the rate of the leader, and if a round trip to it plus a
+ * local sync takes a fraction of the leader's delay.
  *
  * The result only asks the leader to hand over, so it cannot affect safety. Pure. */
 #ifndef CONSENSUS_LINKS_COMPARISON_H
@@ -29,10 +29,11 @@ struct compared_peer {
 };
 
 struct comparison {
-    uint64_t end_ns;    /* of the running comparison; 0: none is running */
-    uint64_t resume_ns; /* the earliest start of the next comparison */
-    uint64_t pause_ns;  /* the last pause between two comparisons */
-    uint32_t faster;    /* result of the last comparison: mask of the faster peers */
+    uint64_t end_ns;     /* of the running comparison; 0: none is running */
+    uint64_t resume_ns;  /* the earliest start of the next comparison */
+    uint64_t pause_ns;   /* the last pause between two comparisons */
+    uint64_t delayed_ns; /* when a heartbeat last reported a delay */
+    uint32_t faster;     /* result of the last comparison: mask of the faster peers */
 
     uint32_t peers;               /* mask of the compared members */
     uint32_t receivers;           /* members to which the leader sends all file data */

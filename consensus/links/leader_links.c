@@ -22,6 +22,7 @@ void leader_links_sample(struct leader_links *l, uint64_t waited_ns, uint64_t by
                          const struct transit *transit, uint64_t now_ns)
 {
     reply_delay_sample(&l->delay, is_supplying(transit) ? 0 : waited_ns, bytes, now_ns);
+    reply_delay_sample(&l->any_delay, waited_ns, bytes, now_ns);
 }
 
 /* On a slow link, data stays in the queues long after it was proposed. */
@@ -73,7 +74,8 @@ bool leader_links_is_distant(const struct leader_links *l, uint32_t member,
                            majority_trip_ns(l, DISTANCE_MEDIAN, peers, now_ns));
 }
 
+/* A slow link causes repairs, so supplying them is no sign that it has recovered. */
 uint32_t leader_links_faster(const struct leader_links *l)
 {
-    return reply_delay_ns(&l->delay) != 0 ? l->faster : 0;
+    return reply_delay_ns(&l->any_delay) != 0 ? l->faster : 0;
 }

@@ -11,7 +11,8 @@
 #include "consensus/links/transit.h"
 
 struct leader_links {
-    struct reply_delay delay;
+    struct reply_delay delay;     /* starts comparisons; it ignores waits while supplying */
+    struct reply_delay any_delay; /* confirms their result; it includes those waits */
     struct distances distances;
     uint32_t faster;    /* mask of the members whose last heartbeat_ack reported faster links */
     uint32_t nearer;    /* mask of the voters that are much closer to a majority than this leader */
@@ -46,7 +47,7 @@ bool leader_links_ask_trips(const struct leader_links *l, struct quorum_peers pe
 /* A round trip to @member takes much longer than one to a majority. */
 bool leader_links_is_distant(const struct leader_links *l, uint32_t member,
                              struct quorum_peers peers, uint64_t now_ns);
-/* The mask of the members that have faster links; 0 unless the leader is slow. */
+/* The mask of the members that have faster links; 0 unless the leader is still delayed. */
 uint32_t leader_links_faster(const struct leader_links *l);
 
 #endif

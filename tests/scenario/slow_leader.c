@@ -143,6 +143,29 @@ Test(slow_leader, stays_if_all_links_are_equally_lossy)
     end(c);
 }
 
+/* Each link stalls for a random third of its periods of 400 ms. */
+static uint64_t stall_at_random(void *context, uint32_t from, uint32_t to, const struct message *m)
+{
+    (void)m;
+    uint64_t period_ns = 400 * NS_PER_MS, link = from * 7 + to;
+    uint64_t at_ns = cluster_now_ns(context) + link * 17 * NS_PER_MS;
+    struct prng choice = {at_ns / period_ns * 64 + link};
+    return from != to && prng_below(&choice, 3) == 0 ? period_ns - at_ns % period_ns : 0;
+}
+
+Test(slow_leader, stays_if_all_links_stall_at_random)
+{
+    for (uint32_t nodes = 3; nodes <= 5; nodes += 2) {
+        struct cluster *c = loaded(nodes, 4000);
+        cluster_delay(c, stall_at_random, c);
+        cluster_reset_sent(c);
+        cluster_run(c, STEADY_NS);
+        cr_expect_gt(cluster_sent(c, MESSAGE_PREVOTE), 0, "no comparison");
+        cr_expect_eq(cluster_sent(c, MESSAGE_RELEASE), 0, "the leader has handed over");
+        end(c);
+    }
+}
+
 Test(slow_leader, stays_if_the_disks_cause_the_delay)
 {
     struct cluster *c = loaded(3, 40000);
