@@ -141,7 +141,7 @@ bool leader_is_stranded(const struct leader *l, const struct leader_view *v);
 /* Its own log needs STUCK_NS and more for a vote, and a majority without it half of that or less:
  * they decide, while it can hardly apply. */
 bool leader_is_outpaced(const struct leader *l, const struct leader_view *v);
-/* The leader is slow, and a majority of the voters has much faster links without it. */
+/* The leader is still delayed, and a majority of the voters has much faster links without it. */
 bool leader_has_slow_links(const struct leader *l, const struct leader_view *v);
 /* A round trip to @member takes much longer than one to a majority. */
 bool leader_is_distant(const struct leader *l, uint32_t member, const struct leader_view *v);

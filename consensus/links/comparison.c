@@ -29,7 +29,7 @@ static uint64_t bytes_needed(const struct comparison *c, uint64_t leader_bytes)
     return bytes > BYTES_MIN ? bytes : BYTES_MIN;
 }
 
-/* What the peer would supply in a whole comparison. Its total is not a fair measure, because the
+/* The bytes that the peer would supply in a whole comparison. Its total is not a fair measure: the
  * fetches pause while it is ahead, and a burst from the leader can arrive at the very end. */
 static uint64_t bytes_at_its_rate(const struct compared_peer *p, uint64_t now_ns)
 {
@@ -86,8 +86,8 @@ static uint32_t ping(struct comparison *c, uint64_t now_ns)
 
 uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_view *v)
 {
-    /* A link that drops packets causes intermittent delays. If the result ended with each, a
-     * majority would rarely have one at the same time. */
+    /* A link that drops packets causes intermittent delays. If each pause in them erased the
+     * result, a majority would rarely have results at the same time. */
     if (v->delay_ns != 0)
         c->delayed_ns = v->now_ns;
     if (v->peers == 0 || v->now_ns >= c->delayed_ns + RESULT_NS)

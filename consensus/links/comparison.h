@@ -33,7 +33,7 @@ struct comparison {
     uint64_t resume_ns;  /* the earliest start of the next comparison */
     uint64_t pause_ns;   /* the last pause between two comparisons */
     uint64_t delayed_ns; /* when a heartbeat last reported a delay */
-    uint32_t faster;     /* result of the last comparison: mask of the faster peers */
+    uint32_t faster;     /* mask of the faster peers; cleared 5 s after the last delay */
 
     uint32_t peers;               /* mask of the compared members */
     uint32_t receivers;           /* members to which the leader sends all file data */

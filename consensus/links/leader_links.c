@@ -74,7 +74,7 @@ bool leader_links_is_distant(const struct leader_links *l, uint32_t member,
                            majority_trip_ns(l, DISTANCE_MEDIAN, peers, now_ns));
 }
 
-/* A slow link causes repairs, so supplying them is no sign that it has recovered. */
+/* A lossy link makes the leader resend slots, so supplying does not show that it has recovered. */
 uint32_t leader_links_faster(const struct leader_links *l)
 {
     return reply_delay_ns(&l->any_delay) != 0 ? l->faster : 0;

@@ -2,7 +2,7 @@
  *
  * A leader hands over if its links are slow (reply_delay.h, comparison.h), or if a voter is much
  * closer to a majority (distance.h). Bulk data lengthens the same times, and would load any
- * successor as much, so times that it can explain do not count. Pure. */
+ * successor as much, so times that it can explain start no comparison. Pure. */
 #ifndef CONSENSUS_LINKS_LEADER_LINKS_H
 #define CONSENSUS_LINKS_LEADER_LINKS_H
 
@@ -11,8 +11,8 @@
 #include "consensus/links/transit.h"
 
 struct leader_links {
-    struct reply_delay delay;     /* starts comparisons; it ignores waits while supplying */
-    struct reply_delay any_delay; /* confirms their result; it includes those waits */
+    struct reply_delay delay;     /* omits waits while supplying; starts comparisons */
+    struct reply_delay any_delay; /* includes waits while supplying; confirms the voters' results */
     struct distances distances;
     uint32_t faster;    /* mask of the members whose last heartbeat_ack reported faster links */
     uint32_t nearer;    /* mask of the voters that are much closer to a majority than this leader */

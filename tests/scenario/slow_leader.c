@@ -85,8 +85,14 @@ Test(slow_leader, that_is_slow_in_one_direction_is_replaced)
 
 struct lossy {
     const struct cluster *c;
-    uint32_t node; /* ANY: all links */
+    uint32_t node;    /* ANY: all links */
+    uint64_t pattern; /* of random stalls */
 };
+
+static bool is_lossy(const struct lossy *l, uint32_t from, uint32_t to)
+{
+    return from != to && (l->node == ANY || from == l->node || to == l->node);
+}
 
 /* As with TCP, a loss stalls the connection until the retransmission, here every 250 ms. */
 static uint64_t retransmit(void *context, uint32_t from, uint32_t to, const struct message *m)
@@ -94,15 +100,14 @@ static uint64_t retransmit(void *context, uint32_t from, uint32_t to, const stru
     (void)m;
     const struct lossy *l = context;
     uint64_t period_ns = 250 * NS_PER_MS, phase_ns = 20 * NS_PER_MS * (from * 7 + to * 3);
-    bool is_lossy = from != to && (l->node == ANY || from == l->node || to == l->node);
     uint64_t at_ns = (cluster_now_ns(l->c) + phase_ns) % period_ns;
-    return is_lossy && at_ns > period_ns / 5 ? period_ns - at_ns : 0;
+    return is_lossy(l, from, to) && at_ns > period_ns / 5 ? period_ns - at_ns : 0;
 }
 
 Test(slow_leader, with_lossy_links_is_replaced)
 {
     struct cluster *c = loaded(3, 4000);
-    struct lossy lossy = {c, 0};
+    struct lossy lossy = {c, 0, 0};
     cluster_delay(c, retransmit, &lossy);
     expect_replacement(c, 1, REPLACED_NS);
 }
@@ -137,31 +142,41 @@ Test(slow_leader, stays_if_all_links_are_equally_slow)
 Test(slow_leader, stays_if_all_links_are_equally_lossy)
 {
     struct cluster *c = loaded(3, 4000);
-    struct lossy lossy = {c, ANY};
+    struct lossy lossy = {c, ANY, 0};
     cluster_delay(c, retransmit, &lossy);
     expect_no_election(c, STEADY_NS);
     end(c);
 }
 
-/* Each link stalls for a random third of its periods of 400 ms. */
+/* Each lossy link stalls for a random half of its periods of 250 ms. */
 static uint64_t stall_at_random(void *context, uint32_t from, uint32_t to, const struct message *m)
 {
     (void)m;
-    uint64_t period_ns = 400 * NS_PER_MS, link = from * 7 + to;
-    uint64_t at_ns = cluster_now_ns(context) + link * 17 * NS_PER_MS;
-    struct prng choice = {at_ns / period_ns * 64 + link};
-    return from != to && prng_below(&choice, 3) == 0 ? period_ns - at_ns % period_ns : 0;
+    const struct lossy *l = context;
+    uint64_t period_ns = 250 * NS_PER_MS, link = from * 7 + to;
+    uint64_t at_ns = cluster_now_ns(l->c) + link * 17 * NS_PER_MS;
+    struct prng choice = {at_ns / period_ns * 64 + link + l->pattern * 1000000};
+    return is_lossy(l, from, to) && prng_below(&choice, 2) == 0 ? period_ns - at_ns % period_ns : 0;
+}
+
+Test(slow_leader, whose_links_stall_at_random_is_replaced)
+{
+    for (uint64_t pattern = 0; pattern < 6; pattern++) {
+        struct cluster *c = loaded(5, 4000);
+        struct lossy lossy = {c, 0, pattern};
+        cluster_delay(c, stall_at_random, &lossy);
+        expect_replacement(c, 1, REPLACED_NS);
+    }
 }
 
 Test(slow_leader, stays_if_all_links_stall_at_random)
 {
     for (uint32_t nodes = 3; nodes <= 5; nodes += 2) {
         struct cluster *c = loaded(nodes, 4000);
-        cluster_delay(c, stall_at_random, c);
-        cluster_reset_sent(c);
-        cluster_run(c, STEADY_NS);
-        cr_expect_gt(cluster_sent(c, MESSAGE_PREVOTE), 0, "no comparison");
-        cr_expect_eq(cluster_sent(c, MESSAGE_RELEASE), 0, "the leader has handed over");
+        struct lossy lossy = {c, ANY, 0};
+        cluster_delay(c, stall_at_random, &lossy);
+        expect_no_election(c, STEADY_NS);
+        cr_expect_gt(cluster_sent(c, MESSAGE_FETCH), 0, "no comparison");
         end(c);
     }
 }
@@ -184,6 +199,7 @@ Test(slow_leader, stays_if_no_majority_is_faster_without_it)
     end(c);
 }
 
+/* The episodes are far enough apart for the results of each comparison to expire. */
 Test(slow_leader, stays_if_its_links_recover_within_three_seconds)
 {
     struct cluster *c = loaded(3, 4000);

@@ -76,6 +76,47 @@ Test(comparison, rejects_a_peer_whose_low_rate_ends_it_early)
     cr_expect_eq(v.c.faster, 0);
 }
 
+/* The peer supplies @pages immediately. The reply to the next fetch has no slots, or never arrives.
+ */
+static uint32_t result_of_burst(uint64_t pages, bool is_answered, uint64_t leader_bytes)
+{
+    struct voter v = voter(0);
+    uint64_t now_ns = v.view.now_ns, first, last;
+    v.view.delay_ns = DELAY_NS;
+    comparison_on_heartbeat(&v.c, &v.view);
+    comparison_on_pong(&v.c, PEER, 1000, now_ns);
+    comparison_on_leader_bytes(&v.c, leader_bytes);
+    for (uint64_t i = 0; i <= pages; i++) {
+        cr_assert(comparison_next_fetch(&v.c, PEER, now_ns, &first, &last));
+        if (i < pages || is_answered)
+            comparison_on_page(&v.c, PEER, i < pages ? PAGE : 0, 1, now_ns);
+    }
+    v.view.now_ns += COMPARISON_NS;
+    comparison_on_heartbeat(&v.c, &v.view);
+    return v.c.faster;
+}
+
+Test(comparison, needs_more_than_the_burst_of_a_rate_limiter)
+{
+    cr_expect_eq(result_of_burst(7, true, 0), 0);
+    cr_expect_eq(result_of_burst(8, true, 0), PEERS);
+}
+
+Test(comparison, counts_the_time_of_an_unanswered_fetch)
+{
+    cr_expect_eq(result_of_burst(16, true, MIB), PEERS);
+    cr_expect_eq(result_of_burst(16, false, MIB), 0);
+}
+
+Test(comparison, keeps_its_result_while_the_next_one_runs)
+{
+    struct voter v = compared(NS_PER_MS, 0);
+    while (v.c.end_ns == 0)
+        beat(&v, DELAY_NS);
+    beat(&v, 0);
+    cr_expect_eq(v.c.faster, PEERS);
+}
+
 Test(comparison, keeps_its_result_between_intermittent_delays)
 {
     struct voter v = compared(NS_PER_MS, 0);

@@ -21,7 +21,7 @@ Test(leader_links, waits_while_supplying_start_no_comparison)
     cr_expect_gt(reply_delay_ns(&l.delay), 0);
 }
 
-Test(leader_links, results_count_while_repairs_are_supplied_but_not_after_a_recovery)
+Test(leader_links, results_count_while_supplying_but_not_after_a_recovery)
 {
     struct leader_links l = {0};
     sample(&l, LATE_NS, false);
