@@ -476,8 +476,11 @@ void threads_on_pending(void *context, uint64_t slot, uint64_t author,
 void threads_recall(struct node *n)
 {
     struct host *h = &n->host;
-    if (reads_must_recall(&h->reads) && h->mount.frontend)
-        frontend_recall(h->mount.frontend);
+    if (!reads_must_recall(&h->reads) || !h->mount.frontend)
+        return;
+    frontend_recall(h->mount.frontend);
+    if (reads_is_recall_late(&h->reads))
+        frontend_on_late_recall(h->mount.frontend);
 }
 
 void threads_on_stopped(void *context)

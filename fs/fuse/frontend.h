@@ -162,6 +162,9 @@ void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *t
 void frontend_on_ending(struct frontend *f);
 /* From the loop: leave to lend ends, perhaps before its time. The kernel asks for all again. */
 void frontend_recall(struct frontend *f);
+/* From the loop, after a recall that followed the end of the lease. It has voided the replies to
+ * calls that may have begun after another host's truncation. */
+void frontend_on_late_recall(struct frontend *f);
 /* From the loop: once another host's @change is applied, the kernel may have to be notified, or a
  * lock request may continue. */
 bool frontend_is_affected(struct frontend *f, const struct fs_command *change);

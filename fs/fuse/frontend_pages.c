@@ -364,6 +364,18 @@ static bool reply_if_overtaken(struct frontend *f, const struct read_op *op,
     return true;
 }
 
+/* The workers may not have read all the voided requests yet. */
+void frontend_on_late_recall(struct frontend *f)
+{
+    atomic_store(&f->caches.void_until_ns, clock_now_ns() + PAGES_APPLY_NS);
+}
+
+/* The read would continue with the old pages, unless they are dropped first. */
+static bool is_void_read(const struct frontend *f, const struct read_op *op)
+{
+    return op->is_for_read && op->arrived_ns < atomic_load(&f->caches.void_until_ns);
+}
+
 void reply_after_drop(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
@@ -377,6 +389,8 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
         verdict = pages_on_reply(f->caches.pages, attr, op->epoch,
                                  op->is_for_read ? PAGES_FOR_READ : PAGES_FOR_OTHER,
                                  fuse_req_ctx(op->fuse)->pid, clock_now_ns());
+    if (verdict == PAGES_REPLY_UNCACHED && is_void_read(f, op))
+        verdict = PAGES_DROP_FIRST;
     if (raises && (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED))
         hold_read(
             op, attr->ino,

@@ -146,10 +146,18 @@ uint64_t reads_lend_ns(struct reads *r)
 bool reads_must_recall(struct reads *r)
 {
     uint64_t lent_ns = atomic_load_explicit(&r->lent_until_ns, memory_order_relaxed);
-    if (lent_ns == 0 || leave_until_ns(r) >= clock_now_ns() + LEND_SPARE_NS)
+    uint64_t until_ns = leave_until_ns(r);
+    if (until_ns != 0)
+        r->leave_end_ns = until_ns;
+    if (lent_ns == 0 || until_ns >= clock_now_ns() + LEND_SPARE_NS)
         return false;
     atomic_store(&r->lent_until_ns, 0);
     return true;
+}
+
+bool reads_is_recall_late(const struct reads *r)
+{
+    return clock_now_ns() >= r->leave_end_ns;
 }
 
 static enum pending_verdict verdict_of_leader(struct reads *r, struct store_reader *reader,

@@ -1,4 +1,4 @@
-"""Reads of open files that wait for a takeover or a state transfer return the current data."""
+"""Reads of open files that wait for a takeover, a paused daemon or a state transfer return the current data."""
 import contextlib, os, signal, subprocess, sys
 
 from harness import check, holder_of, skip, test
@@ -70,6 +70,20 @@ def reads_that_wait_for_the_successor_of_a_crashed_daemon_are_current(c):
     k = c.follower()
     with reads_wait(c, k, c.leader(), holder_of(c.pid(k))):
         os.kill(c.pid(k), signal.SIGKILL)
+
+
+@test()
+def reads_that_wait_for_a_paused_daemon_are_current(c):
+    k = c.follower()
+    with reads_wait(c, k, c.leader(), c.pid(k)):
+        pass
+
+
+@test()
+def reads_that_wait_for_a_paused_leader_are_current(c):
+    k = c.leader()
+    with reads_wait(c, k, c.follower(), c.pid(k)):
+        pass
 
 
 @test(up=False)
