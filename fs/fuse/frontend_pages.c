@@ -370,17 +370,23 @@ void frontend_on_late_recall(struct frontend *f)
     atomic_store(&f->caches.void_until_ns, clock_now_ns() + PAGES_APPLY_NS);
 }
 
-/* The read would continue with the old pages, unless they are dropped first. */
-static bool is_void_read(const struct frontend *f, const struct read_op *op)
+/* A read whose reply is void would continue with the old pages, so they are dropped first. The
+ * table is not told of this reply, and leaves a truncation to the next one. */
+static bool reply_if_void(struct frontend *f, const struct read_op *op, const struct fs_attr *attr)
 {
-    return op->is_for_read && op->arrived_ns < atomic_load(&f->caches.void_until_ns);
+    if (!op->is_for_read || op->arrived_ns >= atomic_load(&f->caches.void_until_ns) ||
+        !may_drop(f) || !pages_are_outdated(f->caches.pages, attr))
+        return false;
+    hold_read(op, attr->ino,
+              (struct job){.drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});
+    return true;
 }
 
 void reply_after_drop(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
-    if (reply_if_overtaken(f, op, attr))
+    if (reply_if_overtaken(f, op, attr) || reply_if_void(f, op, attr))
         return;
     enum pages_verdict verdict = PAGES_REPLY;
     bool raises = S_ISREG(attr->mode) && op->is_gate && may_drop(f) &&
@@ -389,8 +395,6 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
         verdict = pages_on_reply(f->caches.pages, attr, op->epoch,
                                  op->is_for_read ? PAGES_FOR_READ : PAGES_FOR_OTHER,
                                  fuse_req_ctx(op->fuse)->pid, clock_now_ns());
-    if (verdict == PAGES_REPLY_UNCACHED && is_void_read(f, op))
-        verdict = PAGES_DROP_FIRST;
     if (raises && (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED))
         hold_read(
             op, attr->ino,

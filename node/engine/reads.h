@@ -83,7 +83,7 @@ uint64_t reads_lend_ns(struct reads *r);
 /* Loop thread, after reads_publish() and every few milliseconds: leave to read ends, or soon will,
  * and the kernel may believe something yet. True once: it is to forget that now. */
 bool reads_must_recall(struct reads *r);
-/* After reads_must_recall(): the lease ran out unnoticed, because the daemon was paused. */
+/* After reads_must_recall(): the lease has already run out, as after a pause of the daemon. */
 bool reads_is_recall_late(const struct reads *r);
 /* Any thread. Whether what was read from @reader's snapshot, of which @set tells, is current. */
 enum pending_verdict reads_verdict(struct reads *r, struct store_reader *reader,

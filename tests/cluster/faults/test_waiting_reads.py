@@ -1,5 +1,5 @@
 """Reads of open files that wait for a takeover, a paused daemon or a state transfer return the current data."""
-import contextlib, os, signal, subprocess, sys
+import contextlib, os, signal, subprocess, sys, time
 
 from harness import check, holder_of, skip, test
 from kernels import kernel
@@ -20,6 +20,20 @@ sys.stdin.readline()
 results = ThreadPoolExecutor(len(fds)).map(lambda fd: os.pread(fd, 20000, 0), fds)
 print(flush=True)
 sys.stdout.buffer.write(b",".join(results))"""
+
+SEEKER = """import os, sys, threading
+fd = os.open(sys.argv[1], os.O_RDONLY)
+for _ in range(3):
+    os.pread(fd, 100, 0)
+print(flush=True)
+sys.stdin.readline()
+reader = threading.Thread(target=os.pread, args=(fd, 100, 0))
+reader.start()
+print(flush=True)
+reader.join()
+print(flush=True)
+sys.stdin.readline()
+print(os.lseek(fd, 0, os.SEEK_END))"""
 
 
 def change_files(c, other):
@@ -84,6 +98,29 @@ def reads_that_wait_for_a_paused_leader_are_current(c):
     k = c.leader()
     with reads_wait(c, k, c.follower(), c.pid(k)):
         pass
+
+
+@test()
+def a_read_that_waited_leaves_the_truncation_for_a_later_seek(c):
+    k, path = c.follower(), c.mnt(c.leader(), "file")
+    with open(path, "wb") as f:
+        f.write(b"o" * 1000000)
+    with subprocess.Popen([sys.executable, "-c", SEEKER, c.mnt(k, "file")],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as seeker:
+        seeker.stdout.readline()
+        os.kill(c.pid(k), signal.SIGSTOP)
+        try:
+            os.truncate(path, 500000)  # beyond the read-ahead, so that no READ is short
+            seeker.stdin.write(b"\n")
+            seeker.stdout.readline()
+        finally:
+            os.kill(c.pid(k), signal.SIGCONT)
+        seeker.stdout.readline()
+        time.sleep(1)  # SEEK_END is not exact for 0.5 s after the pause
+        with open(path, "r+b", buffering=0) as f:
+            os.pwrite(f.fileno(), b"n", 500000)
+        size = int(seeker.communicate(b"\n")[0])
+    check(size == 500001, "SEEK_END returned %d" % size)
 
 
 @test(up=False)
