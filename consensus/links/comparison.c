@@ -139,9 +139,11 @@ void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uin
     struct compared_peer *p = &c->at[peer];
     if (!is_compared(c, peer))
         return;
-    p->fetches_ns += p->is_fetching ? now_ns - p->fetched_ns : 0;
+    if (p->is_fetching) { /* other pages have no time, and would inflate the rate */
+        p->fetches_ns += now_ns - p->fetched_ns;
+        p->bytes += bytes;
+    }
     p->is_fetching = false;
-    p->bytes += bytes;
     if (is_no_faster(c, p, now_ns)) /* further fetches would only load a slow link */
         c->peers &= ~(UINT32_C(1) << peer);
     if (c->peers == 0)

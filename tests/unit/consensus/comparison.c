@@ -108,6 +108,17 @@ Test(comparison, counts_the_time_of_an_unanswered_fetch)
     cr_expect_eq(result_of_burst(16, false, MIB), 0);
 }
 
+/* The replica's own fetches have the same replies. */
+Test(comparison, ignores_pages_that_it_has_not_timed)
+{
+    struct voter v = voter(50 * NS_PER_MS);
+    beat_for(&v, COMPARISON_NS, DELAY_NS);
+    comparison_on_page(&v.c, PEER, 2 * MIB, 1, v.view.now_ns);
+    comparison_on_leader_bytes(&v.c, MIB);
+    beat(&v, DELAY_NS);
+    cr_expect_eq(v.c.faster, 0);
+}
+
 Test(comparison, keeps_its_result_while_the_next_one_runs)
 {
     struct voter v = compared(NS_PER_MS, 0);
