@@ -44,14 +44,17 @@ struct task {
 
 /* ---- drops ---- */
 
-static void raise_size(struct frontend *f, const struct fs_attr *attr, uint64_t epoch)
+/* True: a notification was sent. */
+static bool raise_size(struct frontend *f, const struct fs_attr *attr, uint64_t epoch)
 {
     pages_begin_raise(f->caches.pages, attr->ino);
-    if (pages_must_raise(f->caches.pages, attr, epoch, true)) {
+    bool raises = pages_must_raise(f->caches.pages, attr, epoch, true);
+    if (raises) {
         kernel_raise_size(&f->inodes, attr->ino, attr->size);
         pages_on_raised(f->caches.pages, attr, epoch);
     }
     pages_end_raise(f->caches.pages, attr->ino);
+    return raises;
 }
 
 static void raise_to_reported_size(struct frontend *f, uint64_t ino)
@@ -74,10 +77,14 @@ static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *att
     pages_end_drop(f->caches.pages, ino, attr, epoch);
 }
 
+/* Raising the size leaves an unread last page. If the kernel's size is still too large, that page
+ * would split the read-ahead, and the part beyond the end would void the short READ. */
 static void drop_for_reply(struct frontend *f, const struct job *job)
 {
-    drop_all(f, job->outcome.attr.ino, &job->outcome.attr, job->call->epoch);
-    raise_size(f, &job->outcome.attr, job->call->epoch);
+    const struct fs_attr *attr = &job->outcome.attr;
+    drop_all(f, attr->ino, attr, job->call->epoch);
+    if (raise_size(f, attr, job->call->epoch))
+        kernel_drop_pages(&f->inodes, attr->ino, attr->size - 1, 1);
 }
 
 static void raise_for_reply(struct frontend *f, const struct job *job)
@@ -428,7 +435,8 @@ static void drop_for_lock(struct frontend *f, const struct job *job)
 {
     if (pages_doubt_size(f->caches.pages, job->work.key))
         kernel_holds(&f->inodes, job->work.key);
-    drop_for_reply(f, job);
+    drop_all(f, job->outcome.attr.ino, &job->outcome.attr, job->call->epoch);
+    raise_size(f, &job->outcome.attr, job->call->epoch);
     pages_end_refresh(f->caches.pages, job->work.key, job->change);
 }
 

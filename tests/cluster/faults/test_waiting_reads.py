@@ -7,7 +7,8 @@ from outages import signal_and_await
 from transfers import HOT_MIB, await_patch, outrun_logs, prepare, write
 
 OLD = b"o" * 6000
-NEW = {"overwritten": b"n" * 6000, "grown": OLD + b"n" * 6000, "shrunk": OLD[:100]}
+LONG = b"o" * 10000  # "halved" then ends in the second of its three pages
+NEW = {"overwritten": b"n" * 6000, "grown": OLD + b"n" * 6000, "shrunk": OLD[:100], "halved": LONG[:5000]}
 NAMES = ["%s.%d" % (kind, i) for i in range(20) for kind in NEW]
 # A separate process has the files open, or each child of this one would wait for the stopped node.
 READER = """import os, sys
@@ -52,7 +53,7 @@ def reads_wait(c, k, other, pid):
     and continues @pid."""
     for name in NAMES:
         with open(c.mnt(other, name), "wb") as f:
-            f.write(OLD)
+            f.write(LONG if name.startswith("halved") else OLD)
     with subprocess.Popen([sys.executable, "-c", READER, *(c.mnt(k, name) for name in NAMES)],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as reader:
         reader.stdout.readline()

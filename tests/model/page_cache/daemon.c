@@ -319,15 +319,16 @@ enum action {
     EXTENDED,
     END_DROP,
     END_WRITE,
-    RAISE, /* likewise for RAISED */
+    RAISE, /* likewise for RAISED and DROP_LAST_PAGE */
     RAISED,
+    DROP_LAST_PAGE,
     INVALIDATE,
     DOUBT_SIZE,
     REFRESHED,
 };
 
 static const enum action jobs[][8] = {
-    [FOR_REPLY] = {BEGIN_DROP, EXTEND, END_DROP, RAISE, RAISED},
+    [FOR_REPLY] = {BEGIN_DROP, EXTEND, END_DROP, RAISE, RAISED, DROP_LAST_PAGE},
     [FOR_SIZE] = {RAISE, RAISED},
     [FOR_KEEPING] = {EXTEND, EXTENDED, RAISE, RAISED, INVALIDATE},
     [FOR_WRITE] = {DROP_RANGE, EXTEND, EXTENDED, END_WRITE},
@@ -380,10 +381,13 @@ static void act(struct world *w)
         if (pages_must_raise(table, &attr, t->epoch, true))
             w->dropper.size = size;
         else
-            w->job_step++;
+            w->job_step += jobs[w->job][w->job_step + 1] == DROP_LAST_PAGE ? 2 : 1;
         break;
     case RAISED:
         pages_on_raised(table, &attr, t->epoch);
+        break;
+    case DROP_LAST_PAGE:
+        w->dropper = drop_of(size - 1U, size);
         break;
     case INVALIDATE:
         w->dropper.voids = true;
