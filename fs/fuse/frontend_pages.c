@@ -382,7 +382,7 @@ void frontend_on_late_recall(struct frontend *f)
 static bool reply_if_void(struct frontend *f, const struct read_op *op, const struct fs_attr *attr)
 {
     if (!op->is_for_read || op->arrived_ns >= atomic_load(&f->caches.void_until_ns) ||
-        !may_drop(f) || !pages_are_outdated(f->caches.pages, attr))
+        !may_drop(f) || !pages_depend_on_reply(f->caches.pages, attr))
         return false;
     hold_read(op, attr->ino,
               (struct job){.drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});

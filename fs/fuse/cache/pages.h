@@ -118,6 +118,8 @@ void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint
 bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns, uint64_t *size);
 /* Reporting @attr would need a drop. */
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr);
+/* A read would be wrong, or depend on a short READ, if the kernel discarded a reply with @attr. */
+bool pages_depend_on_reply(struct page_table *t, const struct fs_attr *attr);
 /* Reporting @attr would need a drop or another notification. */
 bool pages_need_notification(struct page_table *t, const struct fs_attr *attr);
 /* The kernel probably needs a reply with @attr to lower its size, and a drop would void it. */

@@ -130,6 +130,14 @@ bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
     return f && is_outdated(f, attr, t->epoch);
 }
 
+bool pages_depend_on_reply(struct page_table *t, const struct fs_attr *attr)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find(t, attr->ino);
+    return f && (is_outdated(f, attr, t->epoch) ||
+                 (f->is_cached && kernel_size_may_be_above(&f->size, attr)));
+}
+
 bool pages_need_notification(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);

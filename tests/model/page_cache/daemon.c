@@ -380,8 +380,8 @@ static void act(struct world *w)
     case RAISE:
         if (pages_must_raise(table, &attr, t->epoch, true))
             w->dropper.size = size;
-        else
-            w->job_step += jobs[w->job][w->job_step + 1] == DROP_LAST_PAGE ? 2 : 1;
+        else if (jobs[w->job][++w->job_step] == DROP_LAST_PAGE)
+            w->job_step++;
         break;
     case RAISED:
         pages_on_raised(table, &attr, t->epoch);

@@ -482,6 +482,18 @@ Test(page_table, a_read_does_not_depend_on_a_reply_that_a_queued_drop_can_void)
     expect_drop_and_extension();
 }
 
+Test(page_table, a_cached_descriptor_without_pages_depends_on_the_reply_after_a_truncation)
+{
+    (void)pages_on_open(table, &file, O_RDWR, false);
+    resize(50);
+    (void)change(INO, 100);
+    cr_expect_not(pages_depend_on_reply(table, &file), "no descriptor uses the cache");
+    (void)pages_on_open(table, &file, O_RDONLY, true);
+    cr_expect(pages_depend_on_reply(table, &file));
+    (void)reply_to(READER, PAGES_FOR_READ);
+    cr_expect_not(pages_depend_on_reply(table, &file));
+}
+
 Test(page_table, a_first_reply_is_not_assumed_to_have_raised_the_size)
 {
     take_over();
