@@ -89,7 +89,7 @@ struct caches {
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
     _Atomic uint32_t installs; /* how often a snapshot replaced the store */
     _Atomic uint32_t ended_sweeps; /* fs/fuse/cache/pages.h */
-    _Atomic uint64_t void_until_ns; /* a late recall may have voided the requests up to then */
+    _Atomic uint64_t void_until_ns; /* replies to earlier requests may be void */
     uint64_t last_tick_ns;     /* loop thread */
     /* Store thread: the caller of this host's last applied change had already received an error;
      * and whether that was true of any change since frontend_on_applied(). */

@@ -371,14 +371,14 @@ static bool reply_if_overtaken(struct frontend *f, const struct read_op *op,
     return true;
 }
 
-/* The workers may not have read all the voided requests yet. */
+/* The workers may not yet have read all the requests whose replies are void. */
 void frontend_on_late_recall(struct frontend *f)
 {
     atomic_store(&f->caches.void_until_ns, clock_now_ns() + PAGES_APPLY_NS);
 }
 
 /* A read whose reply is void would continue with the old pages, so they are dropped first. The
- * table is not told of this reply, and leaves a truncation to the next one. */
+ * table records no smaller size, so the next reply conveys a truncation. */
 static bool reply_if_void(struct frontend *f, const struct read_op *op, const struct fs_attr *attr)
 {
     if (!op->is_for_read || op->arrived_ns >= atomic_load(&f->caches.void_until_ns) ||

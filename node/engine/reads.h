@@ -58,7 +58,7 @@ struct reads {
 
     struct read_leave leading, holding;
     _Atomic uint64_t lent_until_ns; /* the kernel may believe what it was told, but no longer */
-    uint64_t leave_end_ns;          /* the last one that reads_must_recall() saw; loop thread */
+    uint64_t leave_end_ns;          /* the last known expiry of a lease; loop thread */
 
     _Atomic uint32_t user_reads;      /* on the mount, since the core's previous tick */
     enum distant_reads distant_reads; /* loop thread */

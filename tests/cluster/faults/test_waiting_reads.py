@@ -114,6 +114,7 @@ def a_read_that_waited_leaves_the_truncation_for_a_later_seek(c):
             os.truncate(path, 500000)  # beyond the read-ahead, so that no READ is short
             seeker.stdin.write(b"\n")
             seeker.stdout.readline()
+            time.sleep(0.2)  # the thread sends its request
         finally:
             os.kill(c.pid(k), signal.SIGCONT)
         seeker.stdout.readline()
