@@ -116,6 +116,7 @@ static void await_workers(struct frontend *f)
  * It fails for an inode whose LOOKUP reply is in flight, so it is repeated until that arrives. */
 static void invalidate_inode(struct frontend *f, uint64_t ino)
 {
+    pages_on_invalidation(f->caches.pages, ino, clock_now_ns());
     if (kernel_holds(&f->inodes, ino))
         return;
     await_workers(f);

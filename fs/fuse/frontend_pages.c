@@ -378,11 +378,14 @@ void frontend_on_late_recall(struct frontend *f)
 }
 
 /* A read whose reply is void would continue with the old pages, so they are dropped first. The
- * table records no smaller size, so the next reply conveys a truncation. */
+ * table records no smaller size, so the next reply conveys a truncation. A stale reply must not
+ * wait for a drop, which can wait for the quorum. */
 static bool reply_if_void(struct frontend *f, const struct read_op *op, const struct fs_attr *attr)
 {
-    if (!op->is_for_read || op->arrived_ns >= atomic_load(&f->caches.void_until_ns) ||
-        !may_drop(f) || !pages_depend_on_reply(f->caches.pages, attr))
+    if (!op->is_for_read || op->is_stale || !may_drop(f) ||
+        op->arrived_ns >= atomic_load(&f->caches.void_until_ns) ||
+        !pages_is_invalidated(f->caches.pages, attr->ino, op->arrived_ns) ||
+        !pages_depend_on_reply(f->caches.pages, attr))
         return false;
     hold_read(op, attr->ino,
               (struct job){.drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});

@@ -39,6 +39,7 @@ struct file {
 
     /* The last stale reply, and the time by which the kernel has applied it. */
     uint64_t stale_size, stale_until_ns;
+    uint64_t void_until_ns; /* the last invalidation may have voided replies to earlier requests */
 
     /* The last reply that no notification preceded. */
     uint32_t mode, uid, gid, nlink;

@@ -123,6 +123,21 @@ bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns,
     return f && arrived_ns < f->stale_until_ns;
 }
 
+void pages_on_invalidation(struct page_table *t, uint64_t ino, uint64_t now_ns)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find_entry(t, ino);
+    if (f)
+        f->void_until_ns = now_ns + PAGES_APPLY_NS;
+}
+
+bool pages_is_invalidated(struct page_table *t, uint64_t ino, uint64_t arrived_ns)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find_entry(t, ino);
+    return f && arrived_ns < f->void_until_ns;
+}
+
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);

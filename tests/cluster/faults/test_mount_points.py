@@ -1,5 +1,5 @@
 """Without a quorum, only programs that use the files wait. tests/packaging/test_booting.py has the tests with systemd."""
-import contextlib, errno, os, subprocess, sys
+import contextlib, errno, os, signal, subprocess, sys, time
 
 from cached_files import Stalls, allow_stalls
 from files import errno_of, write
@@ -145,6 +145,32 @@ def a_stat_by_systemd_gives_no_old_data_to_a_call_that_begins_during_its_reply(c
                 check(systemd.result() == 8, "systemd did not get the host's copy")
         results = [reader.result() for reader in readers]
         check(results == [b"old", 3, b"old" + bytes(6)], "the calls returned %s" % results)
+
+
+@test(up=False)
+def systemd_waits_for_no_drop_of_pages_after_a_pause_that_ends_without_a_quorum(c):
+    allow_stalls(c).up()
+    k, path = c.follower(), c.mnt(c.leader(), "file")
+    own, others = c.pid(k), [c.pid(i) for i in (1, 2, 3) if i != k]
+    write(path, b"old text")
+    with Services() as services, like_systemd(services.new().process()) as systemd:
+        fd = systemd.call(os.open, c.mnt(k, "file"), os.O_RDONLY)
+        for _ in range(20):  # until the attributes are granted
+            systemd.call(os.pread, fd, 8, 0)
+            time.sleep(0.05)
+        with Stalls(c, [path]) as stalls:  # as behind a READ that waits for the quorum
+            try:
+                os.kill(own, signal.SIGSTOP)
+                os.truncate(path, 3)
+                systemd.begin(os.lseek, fd, 0, os.SEEK_END)
+                time.sleep(1)  # the lease ends, and the decision arrives
+                for pid in others:
+                    os.kill(pid, signal.SIGSTOP)
+                os.kill(own, signal.SIGCONT)
+                stalls.complete(systemd.result)
+            finally:
+                for pid in own, *others:
+                    os.kill(pid, signal.SIGCONT)
 
 
 @test()

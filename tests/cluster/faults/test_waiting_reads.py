@@ -4,6 +4,7 @@ import contextlib, os, signal, subprocess, sys, time
 from harness import check, holder_of, skip, test
 from kernels import kernel
 from outages import signal_and_await
+from services import Services
 from transfers import HOT_MIB, await_patch, outrun_logs, prepare, write
 
 OLD = b"o" * 6000
@@ -134,3 +135,26 @@ def reads_that_wait_for_a_state_transfer_are_current(c):
             write(c.mnt(other, "hot"), HOT_MIB)
         outrun_logs(c, k, other)
     await_patch(c, k, before)
+
+
+@test()
+def a_seek_that_waits_for_a_paused_daemon_sees_a_truncation_from_before_the_pause(c):
+    k, path = c.follower(), c.mnt(c.leader(), "file")
+    write(path, 1)
+    with Services() as services:
+        seeker = services.new().process()
+        fd = seeker.call(os.open, c.mnt(k, "file"), os.O_RDONLY)
+        for _ in range(3):
+            seeker.call(os.pread, fd, 100, 0)
+        os.truncate(path, 500000)
+        for _ in range(20):  # grants for the daemon to invalidate; meanwhile the truncation ceases to be recent
+            os.stat(c.mnt(k, "."))
+            time.sleep(0.05)
+        os.kill(c.pid(k), signal.SIGSTOP)
+        try:
+            seeker.begin(os.lseek, fd, 0, os.SEEK_END)
+            time.sleep(1)  # longer than the lease
+        finally:
+            os.kill(c.pid(k), signal.SIGCONT)
+        size = seeker.result()
+    check(size == 500000, "SEEK_END returned %d" % size)
