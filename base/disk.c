@@ -211,6 +211,14 @@ int disk_rename(const char *from, const char *to)
     return rename_as(from, to, 0);
 }
 
+int disk_check_place(int fd, const char *path)
+{
+    struct stat opened, named;
+    if (fstat(fd, &opened) < 0 || stat(path, &named) < 0)
+        return errno == ENOTDIR ? -ENOENT : -errno;
+    return opened.st_dev == named.st_dev && opened.st_ino == named.st_ino ? 0 : -ENOENT;
+}
+
 bool disk_is_locked(const char *path)
 {
     int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);

@@ -24,6 +24,8 @@ int disk_exchange(const char *dir, const char *name, const void *bytes, size_t s
 /* The same, but the caller must sync @dir, at the latest before it replaces that file again. */
 int disk_exchange_unsynced(const char *dir, const char *name, const void *bytes, size_t size);
 int disk_sync_dir(const char *dir);
+/* 0 if @path still leads to the open @fd; -ENOENT if not; -errno. */
+int disk_check_place(int fd, const char *path);
 /* Returns true if @path has an exclusive flock(). Writes nothing, so a frozen disk cannot block it. */
 bool disk_is_locked(const char *path);
 

@@ -1,6 +1,7 @@
 #include "fs/store/checkpoint.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -97,6 +98,21 @@ int checkpoint_save(const char *state_dir, const struct checkpoint *c)
     return rc;
 }
 
+int checkpoint_hold_directory(struct store *s)
+{
+    s->directory = open(s->state_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    return s->directory < 0 ? -errno : 0;
+}
+
+/* A file in another directory would release pages and log records that a restart needs. */
+int checkpoint_replace(const struct store *s, const struct checkpoint *c)
+{
+    if (disk_check_place(s->directory, s->state_dir) < 0)
+        return -ENOSPC;
+    int rc = checkpoint_save(s->state_dir, c);
+    return rc ? rc : disk_check_place(s->directory, s->state_dir);
+}
+
 void checkpoint_free(struct checkpoint *c)
 {
     free(c->metas);
@@ -169,7 +185,7 @@ int store_checkpoint_finish(struct store *s, struct store_checkpoint *c)
 {
     int rc = sync_pages(s);
     if (rc == 0)
-        rc = checkpoint_save(s->state_dir, &c->checkpoint);
+        rc = checkpoint_replace(s, &c->checkpoint);
     if (rc == 0) {
         mdb_txn_abort(s->pinned);
         s->pinned = c->pinned;

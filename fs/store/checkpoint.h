@@ -26,6 +26,10 @@ struct checkpoint {
 int checkpoint_load(const char *state_dir, struct checkpoint *c);
 /* Replace the file. 0; -ENOSPC: the former one is still there; -errno: one of the two is. */
 int checkpoint_save(const char *state_dir, const struct checkpoint *c);
+/* Open the state directory of @s for checkpoint_replace(). 0 or -errno. */
+int checkpoint_hold_directory(struct store *s);
+/* checkpoint_save() for an open store. Also -ENOSPC while its directory is moved or covered. */
+int checkpoint_replace(const struct store *s, const struct checkpoint *c);
 void checkpoint_free(struct checkpoint *c);
 
 /* Pin the last commit of @s: open a read transaction on it. */

@@ -192,6 +192,7 @@ struct store *store_new(const char *state_dir)
         return NULL;
     init_locks(s);
     s->state_dir = strdup(state_dir);
+    s->directory = -1;
     s->sessions = calloc(1, sizeof *s->sessions);
     s->claims = calloc(1, sizeof *s->claims);
     s->snapshots = calloc(1, sizeof *s->snapshots);
@@ -213,7 +214,9 @@ struct store *store_new(const char *state_dir)
 static int open_or_make(struct store *s, bool checks, char *error, size_t error_size)
 {
     struct checkpoint c = {.metas = NULL};
-    int rc = find_checkpoint(s, &c, error, error_size);
+    int rc = checkpoint_hold_directory(s);
+    if (rc == 0)
+        rc = find_checkpoint(s, &c, error, error_size);
     if (rc == 0) {
         memcpy(s->name, c.name, sizeof s->name);
         rc = finish_creation(s);
@@ -289,6 +292,8 @@ void store_close(struct store *s)
     free(s->claims);
     free(s->snapshots);
     free(s->state_dir);
+    if (s->directory >= 0)
+        close(s->directory);
     pthread_mutex_destroy(&s->lock);
     pthread_rwlock_destroy(&s->swap);
     free(s);

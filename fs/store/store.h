@@ -142,8 +142,8 @@ struct store_checkpoint;
 /* Pin the last commit and copy the meta pages. One at a time. 0 or -errno. */
 int store_checkpoint_begin(struct store *s, struct store_checkpoint **out);
 /* Sync, write and rename `checkpoint`, release the one before. Blocks on the disk. Frees @c. Sets
- * store_checkpointed(). 0; -ENOSPC: there was no room for its file, begin another later; -errno:
- * stop the node. */
+ * store_checkpointed(). 0; -ENOSPC: there was no room for its file, or the state directory is moved
+ * or covered; begin another later. -errno: stop the node. */
 int store_checkpoint_finish(struct store *s, struct store_checkpoint *c);
 /* Let the checkpoint under way, if any, no longer take its time so that others get at the disk. Any
  * thread. */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/disk.h"
 #include "state/wal/wal_internal.h"
 
 enum { INODES_MIN = 4 }; /* for a segment, its summary, a checkpoint and the list of members */
@@ -36,12 +37,11 @@ struct wal_probe {
 
 static int check_place(struct wal_probe *p, uint32_t segment)
 {
-    struct stat opened, named;
+    struct stat named;
     char name[32];
-    if (fstat(p->directory, &opened) < 0 || stat(p->path, &named) < 0)
-        return errno == ENOTDIR ? -ENOENT : -errno;
-    if (opened.st_dev != named.st_dev || opened.st_ino != named.st_ino)
-        return -ENOENT;
+    int rc = disk_check_place(p->directory, p->path);
+    if (rc)
+        return rc;
     if (stat(p->config, &named) < 0 || fstatat(p->directory, "format", &named, 0) < 0)
         return -errno;
     if (segment == 0)

@@ -188,7 +188,7 @@ static int make_durable(struct patch *p)
         return rc;
     rc = sync_pages(p);
     if (rc == 0)
-        rc = checkpoint_save(p->s->state_dir, &c);
+        rc = checkpoint_replace(p->s, &c);
     checkpoint_free(&c);
     p->is_final = rc && rc != -ENOSPC;
     return rc;

@@ -437,7 +437,7 @@ int store_import_install(struct store *s, struct store_import *i,
         atomic_store(&s->checkpointing, false);
         return -ESTALE;
     }
-    int rc = checkpoint_save(s->state_dir, &i->checkpoint);
+    int rc = checkpoint_replace(s, &i->checkpoint);
     if (rc == -ENOSPC) {
         import_free(i, false);
         atomic_store(&s->checkpointing, false);
@@ -537,7 +537,7 @@ int store_import_exchange(struct store_import *i, bool *is_final)
     *is_final = false;
     if (atomic_load(&s->is_refused) || !is_equal(s, i->next))
         return -EBADMSG;
-    int rc = checkpoint_save(s->state_dir, &i->checkpoint);
+    int rc = checkpoint_replace(s, &i->checkpoint);
     if (rc == -ENOSPC)
         return rc;
     if (rc) { /* a restart may find either of the two */

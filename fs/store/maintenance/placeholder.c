@@ -179,7 +179,9 @@ int store_open_placeholder(const char *state_dir, bool is_light, const char *bad
         return -ENOMEM;
     s->is_light = is_light;
     snprintf(s->spared, sizeof s->spared, "%s", bad);
-    int rc = make(s, bad, slot, m);
+    int rc = checkpoint_hold_directory(s);
+    if (rc == 0)
+        rc = make(s, bad, slot, m);
     if (rc == 0)
         rc = environment_remove_others(s);
     if (rc == 0)

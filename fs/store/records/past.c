@@ -114,7 +114,8 @@ int past_find(const struct store *live, MDB_txn *txn, enum db db, MDB_val key, u
 void past_open(struct store *view, const struct past *past)
 {
     const struct store *live = past->live;
-    *view = (struct store){.past = past, .state_dir = live->state_dir, .damage = live->damage};
+    *view = (struct store){
+        .past = past, .state_dir = live->state_dir, .directory = -1, .damage = live->damage};
     memcpy(view->dbis, live->dbis, sizeof view->dbis);
 }
 

@@ -72,6 +72,7 @@ struct exports {
 
 struct store {
     char *state_dir;
+    int directory; /* state_dir when the store was opened; -1 in a copy or a view */
     char name[32]; /* of the environment's directory in state_dir */
     bool is_light; /* it stores stubs (chunk_stub.h); false with `over` or `past` */
     /* The store thread, and any thread that holds `swap`: another environment takes the place of

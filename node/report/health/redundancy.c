@@ -23,8 +23,8 @@ static const struct {
                        "directory's permissions and the event disk_test_failed in the log"},
     [DISK_DISPLACED] = {"was deleted, replaced or covered, so a restart would not find the log",
                         "move the original directory back, or unmount the filesystem that covers "
-                        "it. If it is lost, keep the daemon running until another host has "
-                        "replaced this member or the files are copied from its mount"},
+                        "it with umount -l. If it is lost, keep the daemon running until another "
+                        "host has replaced this member or the files are copied from its mount"},
 };
 
 static void add_disk(const struct host *h, struct health *health, uint32_t member,

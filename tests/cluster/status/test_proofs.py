@@ -1,7 +1,7 @@
 """The disk and link tests behind "may fail": docs/internals/proofs.md."""
 import contextlib, fcntl, itertools, os, shutil, signal, struct, time
 
-from files import MIB
+from files import MIB, read
 from harness import PAXFS, check, check_in_time, now, run, test, wait_until
 from redundancy import await_reason, await_spare, begin_with_idle_arbiter, has_spare, join, texts, write
 from releases import released_programs
@@ -110,6 +110,23 @@ def a_deleted_state_directory_is_reported_by_the_other_hosts(c):
     await_spare(c)
     shutil.rmtree(c.state(3), ignore_errors=True)
     await_reason(c, (1, 2), "disk_failing", "n3 was deleted, replaced or covered")
+
+
+@test(nodes=1)
+def a_sole_host_keeps_its_files_after_its_state_directory_was_covered(c):
+    data = os.urandom(MIB)
+    run("mount", "-t", "tmpfs", "tmpfs", c.state(1))
+    try:
+        for i in range(16):  # several checkpoints are due
+            with open(c.mnt(1, str(i % 2)), "wb", buffering=0) as f:
+                f.write(data)
+                os.fsync(f.fileno())
+            time.sleep(1)
+    finally:
+        run("umount", "--lazy", c.state(1))
+    c.kill(1)
+    c.start(1)
+    check(all(read(c.mnt(1, name)) == data for name in "01"), "a file has changed")
 
 
 @test(verify=False)

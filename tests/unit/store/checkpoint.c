@@ -151,6 +151,25 @@ static int try_checkpoint(void)
     return rc ? rc : store_checkpoint_finish(f.store, c);
 }
 
+Test(checkpoint, is_not_saved_while_another_directory_has_the_path)
+{
+    char aside[256];
+    snprintf(aside, sizeof aside, "%s.aside", f.dir);
+    made(op_create(&f, ROOT, "before", 0644, 0));
+    store_fixture_checkpoint(&f);
+    uint64_t checkpointed = f.slot;
+    made(op_create(&f, ROOT, "during", 0644, 0));
+    cr_assert_eq(rename(f.dir, aside), 0);
+    cr_assert_eq(mkdir(f.dir, 0700), 0);
+    cr_expect_eq(try_checkpoint(), -ENOSPC);
+    cr_expect_eq(store_checkpointed(f.store), checkpointed);
+    cr_assert_eq(disk_remove_tree(f.dir), 0);
+    cr_assert_eq(rename(aside, f.dir), 0);
+    cr_expect_eq(try_checkpoint(), 0);
+    store_fixture_reopen(&f);
+    cr_expect_neq(store_fixture_find(&f, "/during"), 0);
+}
+
 Test(checkpoint, that_failed_leaves_the_one_before_or_itself)
 {
     int failures = 0;
