@@ -114,9 +114,8 @@ static void await_workers(struct frontend *f)
 
 /* kernel_holds() sends FUSE_NOTIFY_INVAL_INODE, which takes no lock that a waiting call could hold.
  * It fails for an inode whose LOOKUP reply is in flight, so it is repeated until that arrives. */
-static void invalidate_inode(struct frontend *f, uint64_t ino)
+static void send_invalidation(struct frontend *f, uint64_t ino)
 {
-    pages_on_invalidation(f->caches.pages, ino, clock_now_ns());
     if (kernel_holds(&f->inodes, ino))
         return;
     await_workers(f);
@@ -128,6 +127,12 @@ static void invalidate_inode(struct frontend *f, uint64_t ino)
         }
         nanosleep(&(struct timespec){.tv_nsec = ARRIVAL_POLL_NS}, NULL);
     }
+}
+
+static void invalidate_inode(struct frontend *f, uint64_t ino)
+{
+    send_invalidation(f, ino);
+    pages_on_invalidation(f->caches.pages, ino, clock_now_ns());
 }
 
 static void invalidate(struct frontend *f, const struct kcache_invalidation *stale)

@@ -378,8 +378,8 @@ void frontend_on_late_recall(struct frontend *f)
 }
 
 /* A read whose reply is void would continue with the old pages, so they are dropped first. The
- * table records no smaller size, so the next reply conveys a truncation. A stale reply must not
- * wait for a drop, which can wait for the quorum. */
+ * table records no smaller size, so the next reply conveys a truncation. A stale reply is exempt,
+ * because a drop can wait for the quorum. */
 static bool reply_if_void(struct frontend *f, const struct read_op *op, const struct fs_attr *attr)
 {
     if (!op->is_for_read || op->is_stale || !may_drop(f) ||

@@ -116,7 +116,7 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
 void pages_on_stale_reply(struct page_table *t, const struct fs_attr *attr, uint64_t now_ns);
 /* Such a reply may have voided that to a request from @arrived_ns. The kernel may have *@size. */
 bool pages_is_overtaken(struct page_table *t, uint64_t ino, uint64_t arrived_ns, uint64_t *size);
-/* The granted attributes of @ino are about to be invalidated. */
+/* The granted attributes of @ino have been invalidated. */
 void pages_on_invalidation(struct page_table *t, uint64_t ino, uint64_t now_ns);
 /* That may have voided the reply to a request from @arrived_ns. */
 bool pages_is_invalidated(struct page_table *t, uint64_t ino, uint64_t arrived_ns);
