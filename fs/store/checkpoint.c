@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include "base/assert.h"
@@ -104,10 +105,13 @@ int checkpoint_hold_directory(struct store *s)
     return s->directory < 0 ? -errno : 0;
 }
 
-/* A file in another directory would release pages and log records that a restart needs. */
+/* A file in another directory would release pages and log records that a restart needs. So would
+ * one that names an environment which was created in another directory. */
 int checkpoint_replace(const struct store *s, const struct checkpoint *c)
 {
-    if (disk_check_place(s->directory, s->state_dir) < 0)
+    struct stat environment;
+    if (disk_check_place(s->directory, s->state_dir) < 0 ||
+        fstatat(s->directory, c->name, &environment, 0) < 0)
         return -ENOSPC;
     int rc = checkpoint_save(s->state_dir, c);
     return rc ? rc : disk_check_place(s->directory, s->state_dir);

@@ -28,7 +28,8 @@ int checkpoint_load(const char *state_dir, struct checkpoint *c);
 int checkpoint_save(const char *state_dir, const struct checkpoint *c);
 /* Open the state directory of @s for checkpoint_replace(). 0 or -errno. */
 int checkpoint_hold_directory(struct store *s);
-/* checkpoint_save() for an open store. Also -ENOSPC while its directory is moved or covered. */
+/* checkpoint_save() for an open store. Also -ENOSPC if its directory is moved or covered, or lacks
+ * the environment of @c; -ENOENT if it is moved or covered during the call. */
 int checkpoint_replace(const struct store *s, const struct checkpoint *c);
 void checkpoint_free(struct checkpoint *c);
 

@@ -279,6 +279,23 @@ Test(store_import, waits_for_a_checkpoint_under_way)
     store_copy_free(&copy);
 }
 
+Test(store_import, is_not_installed_if_it_was_received_into_another_directory)
+{
+    char aside[256];
+    snprintf(aside, sizeof aside, "%s.aside", f.dir);
+    struct store_copy copy = store_copy_of(donor.store);
+    struct store_import *i;
+    cr_assert_eq(rename(f.dir, aside), 0);
+    cr_assert_eq(mkdir(f.dir, 0700), 0);
+    cr_assert_eq(store_copy_receive(&copy, f.store, &i), 0);
+    cr_assert_eq(disk_remove_tree(f.dir), 0);
+    cr_assert_eq(rename(aside, f.dir), 0);
+    cr_expect_eq(store_import_install(f.store, i, NULL, NULL), -ENOSPC);
+    store_fixture_reopen(&f);
+    cr_expect_neq(store_fixture_find(&f, "/old"), 0);
+    store_copy_free(&copy);
+}
+
 Test(store_import, what_room_there_is_is_known)
 {
     cr_expect_eq(disk_has_room(f.dir, 1), 0);
