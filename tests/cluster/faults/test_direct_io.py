@@ -198,8 +198,9 @@ class MariaDb:
         need_programs("mariadbd", "mariadb", "mariadb-install-db")
         self.c, self.native_aio, self.socket = c, native_aio, os.path.join(c.dir, "socket")
         self.client = ["mariadb", "--no-defaults", "--socket=" + self.socket, "--skip-column-names", "--unbuffered"]
+        self.options = *self.OPTIONS, "--tmpdir=" + c.dir # a starting server deletes all temporary tables there
         local = os.path.join(c.dir, "installed") # its thousands of small writes would take most of the test's time
-        run("mariadb-install-db", "--no-defaults", "--datadir=" + local, "--skip-name-resolve", *self.OPTIONS,
+        run("mariadb-install-db", "--no-defaults", "--datadir=" + local, "--skip-name-resolve", *self.options,
             env=ENVIRONMENT, timeout=200)
         run("cp", "-a", local, c.mnt(HOME, "d", "data"), timeout=200)
 
@@ -213,7 +214,7 @@ class MariaDb:
             return self.ask("select 1", expect=None).code == 0
         with Program(self.c, "mariadbd", "mariadbd", "--no-defaults", "--datadir=" + self.c.mnt(k, "d", "data"),
                      "--skip-networking", "--socket=" + self.socket, "--innodb-use-native-aio=" + self.native_aio,
-                     *self.OPTIONS) as server:
+                     *self.options) as server:
             wait_until(is_ready, 120, "mariadbd accepts connections")
             check(self.ask("select @@innodb_use_native_aio").output.strip() == self.native_aio,
                   "InnoDB cannot use native AIO")
