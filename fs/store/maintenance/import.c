@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -94,6 +95,11 @@ static int make_file(struct store_import *i)
         return rc;
     next->is_light = s->is_light;
     snprintf(next->name, sizeof next->name, "store.%" PRIu64, environment_number(s->name) + 1);
+    /* While the state directory is covered, an abandoned import stays in it. checkpoint_replace()
+     * would mistake that one for this import. */
+    struct stat abandoned;
+    if (fstatat(s->directory, next->name, &abandoned, 0) == 0)
+        return -ENOSPC;
     rc = environment_path(i->dir, s, next->name, NULL);
     if (rc == 0)
         rc = environment_path(i->path, s, next->name, "data.mdb");

@@ -296,6 +296,22 @@ Test(store_import, is_not_installed_if_it_was_received_into_another_directory)
     store_copy_free(&copy);
 }
 
+Test(store_import, does_not_begin_elsewhere_if_its_own_directory_has_an_abandoned_import)
+{
+    char aside[256];
+    snprintf(aside, sizeof aside, "%s.aside", f.dir);
+    struct store_import *i;
+    cr_assert_eq(store_import_begin(f.store, &i), 0);
+    cr_assert_eq(rename(f.dir, aside), 0);
+    cr_assert_eq(mkdir(f.dir, 0700), 0);
+    store_import_abort(i);
+    cr_assert_eq(store_import_begin(f.store, &i), -ENOSPC);
+    cr_assert_eq(disk_remove_tree(f.dir), 0);
+    cr_assert_eq(rename(aside, f.dir), 0);
+    cr_assert_eq(store_import_begin(f.store, &i), 0);
+    store_import_abort(i);
+}
+
 Test(store_import, what_room_there_is_is_known)
 {
     cr_expect_eq(disk_has_room(f.dir, 1), 0);
