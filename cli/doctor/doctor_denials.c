@@ -36,7 +36,8 @@ static const struct {
      "it needs the right to attach a debugger: CAP_SYS_PTRACE and kernel.yama.ptrace_scope below "
      "3, or 0 without root"},
     {"stack", "read /proc/PID/stack",
-     "a failed write by io_uring or a 32-bit program can rarely truncate its file",
+     "a failed write by io_uring or a 32-bit program can rarely truncate its file, and a linked "
+     "io_uring operation can use a wrong offset",
      "it needs the right to attach a debugger, CAP_SYS_ADMIN outside a user namespace, and a "
      "kernel with CONFIG_STACKTRACE"},
     {"abort", "abort its FUSE connection", "calls can stay blocked after it stops",

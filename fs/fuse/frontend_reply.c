@@ -269,6 +269,7 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
     pages_on_release(f->caches.pages, ino, flags);
     stream_files_on_release(&f->stream_files, ino, handle);
     streams_on_release(f->config.streams, handle);
+    uring_on_release(&f->uring_guard, handle);
 }
 
 bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,

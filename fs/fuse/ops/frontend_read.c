@@ -212,7 +212,7 @@ static void reply_data(const struct read_op *op, const struct found *found)
         return;
     }
     if (f->kernel.guards_uring && op->handle && size > op->offset && size < end)
-        uring_on_short_read(&f->uring_guard, op->handle, end - size);
+        uring_on_short_read(&f->uring_guard, op->handle, op->offset, end - size);
     if (found->u.data.count == 0)
         fuse_reply_buf(op->fuse, NULL, 0);
     else if (found->u.data.count == 1)

@@ -69,6 +69,7 @@ static void frontend_free(struct frontend *f)
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
     stream_files_deinit(&f->stream_files);
+    uring_guard_deinit(&f->uring_guard);
     open_files_free(f->open_files);
     if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
@@ -309,6 +310,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
     stream_files_init(&f->stream_files, config->is_buffered, config->service_rules);
+    uring_guard_init(&f->uring_guard);
     f->open_files = open_files_new(config->open_files, config->resumes);
 
     bool has_all = f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&

@@ -490,10 +490,18 @@ bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
     return true;
 }
 
-bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset)
+bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset, _Atomic long *hint)
 {
     struct search s = {.ino = ino, .offset = offset, .access_mode = flags & O_ACCMODE};
-    return find_descriptor(thread, INT_MAX, &s) >= 0 || !s.has_ino;
+    char file[32], path[PATH_MAX];
+    long fd = *hint;
+    snprintf(file, sizeof(file), "fd/%ld", fd);
+    if (read_link(thread, file, path) && matches(thread, (unsigned long)fd, path, &s))
+        return true;
+    fd = find_descriptor(thread, INT_MAX, &s);
+    if (fd >= 0)
+        *hint = fd;
+    return fd >= 0 || !s.has_ino;
 }
 
 /* Which argument of a call that only looks is its path; -1: of no such call. */
@@ -607,16 +615,21 @@ bool caller_examined_path(pid_t thread, char path[CALLER_PATH_SIZE])
     return true;
 }
 
-enum caller_io caller_io_kind(pid_t thread)
+enum caller_io caller_io_kind(pid_t thread, uint64_t *offset)
 {
-    static const long calls[] = {SYS_read,      SYS_pread64,        SYS_readv,     SYS_preadv,
-                                 SYS_preadv2,   SYS_write,          SYS_pwrite64,  SYS_writev,
-                                 SYS_pwritev,   SYS_pwritev2,       SYS_io_submit, SYS_splice,
-                                 SYS_sendfile,  SYS_copy_file_range};
+    static const long with_offset[] = {SYS_pread64,  SYS_preadv,  SYS_preadv2,
+                                       SYS_pwrite64, SYS_pwritev, SYS_pwritev2};
+    static const long others[] = {SYS_read,      SYS_readv,  SYS_write,    SYS_writev,
+                                  SYS_io_submit, SYS_splice, SYS_sendfile, SYS_copy_file_range};
     struct syscall call = await_syscall(thread, NULL);
+    bool has_offset = is_among(call.number, with_offset, ARRAY_COUNT(with_offset));
+    *offset = has_offset ? call.arguments[3] : UINT64_MAX;
     if (call.id == 0)
         return CALLER_IO_UNKNOWN;
-    bool is_ordinary = !call.is_copied && is_among(call.number, calls, ARRAY_COUNT(calls));
+    if (call.number == SYS_io_uring_enter)
+        return CALLER_IO_URING;
+    bool is_ordinary =
+        !call.is_copied && (has_offset || is_among(call.number, others, ARRAY_COUNT(others)));
     return is_ordinary ? CALLER_IO_ORDINARY : CALLER_IO_OTHER;
 }
 

@@ -79,15 +79,17 @@ bool caller_dumps_core(pid_t thread);
  * omits those that libuv, and so every Node.js, seems to have created only for epoll. */
 enum caller_rings { RINGS_ALL, RINGS_FOR_FILES };
 bool caller_has_io_uring(pid_t thread, enum caller_rings rings);
-/* CALLER_IO_ORDINARY: @thread waits in a system call that reads or writes without io_uring. */
-enum caller_io { CALLER_IO_UNKNOWN, CALLER_IO_ORDINARY, CALLER_IO_OTHER };
-enum caller_io caller_io_kind(pid_t thread);
+/* CALLER_IO_ORDINARY: @thread waits in a system call that reads or writes without io_uring.
+ * CALLER_IO_URING: it is in io_uring_enter(). Sets @offset to the call's explicit offset, or to
+ * UINT64_MAX if it has none. */
+enum caller_io { CALLER_IO_UNKNOWN, CALLER_IO_ORDINARY, CALLER_IO_URING, CALLER_IO_OTHER };
+enum caller_io caller_io_kind(pid_t thread, uint64_t *offset);
 /* The operation in which @thread has sent a SETATTR with a size. */
 enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };
 enum caller_resize caller_resize_kind(pid_t thread);
 /* A descriptor of @ino with the access mode of @flags is at the position @offset, or none was
- * found. */
-bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset);
+ * found. Tries the descriptor *@hint first, and sets it to the descriptor that matches. */
+bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset, _Atomic long *hint);
 
 #define UID_UNKNOWN UINT32_MAX
 struct caller {

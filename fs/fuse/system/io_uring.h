@@ -5,28 +5,35 @@
  * operations at the file position repeat it, so writes overwrite each other. With O_DIRECT, older
  * kernels do the same.
  *
- * A process that has an io_uring instance therefore gets cached descriptors where it can. For the
- * remaining direct ones, the fault shows as a request at the offset of the previous request. Only
- * then is the caller examined in /proc. All functions are thread-safe. */
+ * A process that has an io_uring instance therefore gets cached descriptors where it can. The
+ * search for an instance is limited, to keep opens fast, and so it misses some. On a direct
+ * descriptor, the fault shows as a request at the offset of the previous request. Only then is the
+ * calling thread examined in /proc, which does not depend on that search. All functions except the
+ * first two are thread-safe. */
 #ifndef FS_IO_URING_H
 #define FS_IO_URING_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { URING_HANDLES = 8191, URING_THREADS = 251 }; /* primes: handles are mostly even */
+enum { URING_THREADS = 251 };
 
-/* All zeros is the initial state. */
 struct uring_guard {
-    struct uring_last_io {
-        _Atomic uint64_t handle, offset, missing;
-    } last[URING_HANDLES];
+    pthread_mutex_t lock;
+    struct uring_descriptor *descriptors; /* the open ones that have had a direct request */
+    /* The descriptor number of the last refusal. io_uring repeats a refused read about 128 times,
+     * which took 6 s with a search among 3,000 descriptors for each attempt. */
+    _Atomic long refused_fd;
     _Atomic uint64_t threads[URING_THREADS]; /* second << 34 | thread << 2 | rings << 1 | result */
 };
 
-/* The process of @thread, which opens a file with @flags, had an io_uring instance for files within
- * the last second. */
+void uring_guard_init(struct uring_guard *g);
+void uring_guard_deinit(struct uring_guard *g);
+
+/* An io_uring instance for files was found in the process of @thread, which opens a file with
+ * @flags. The result can be up to a second old. */
 bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns);
 
 /* A READ or WRITE on a direct descriptor. */
@@ -44,7 +51,8 @@ enum uring_verdict {
     URING_STUCK, /* it may be meant for a later offset: fail it */
 };
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io);
-/* The last READ through @handle is about to return @missing bytes fewer than requested. */
-void uring_on_short_read(struct uring_guard *g, uint64_t handle, uint64_t missing);
+/* A READ at @offset through @handle is about to return @missing bytes fewer than requested. */
+void uring_on_short_read(struct uring_guard *g, uint64_t handle, uint64_t offset, uint64_t missing);
+void uring_on_release(struct uring_guard *g, uint64_t handle);
 
 #endif

@@ -48,8 +48,9 @@ static bool is_waiting_for_lock(pid_t child)
 {
     char *call = caller_read_file(child, "syscall");
     if (call) {
+        uint64_t offset;
         free(call);
-        return caller_io_kind(child) == CALLER_IO_ORDINARY;
+        return caller_io_kind(child, &offset) == CALLER_IO_ORDINARY;
     }
     uint64_t until_ns = clock_now_ns() + BLOCKED_NS;
     while (clock_now_ns() < until_ns) {

@@ -14,9 +14,10 @@
 #include "fs/fuse/system/caller.h"
 
 enum {
-    PID_BITS = 22,    /* the kernel's limit for pid_max */
-    TASK_EXITING = 4, /* PF_EXITING */
-    STAT_FLAGS = 9,   /* fields of /proc/PID/stat */
+    PID_BITS = 22,         /* the kernel's limit for pid_max */
+    TASK_EXITING = 4,      /* PF_EXITING */
+    TASK_IO_WORKER = 0x10, /* PF_IO_WORKER */
+    STAT_FLAGS = 9,        /* fields of /proc/PID/stat */
     STAT_THREADS = 20,
     STAT_START_TIME = 22,
     ANCESTORS_MAX = 64,
@@ -152,6 +153,14 @@ bool process_is_blocked(pid_t thread)
     bool is_blocked = status && strstr(status, "\nState:\tD");
     free(status);
     return is_blocked;
+}
+
+bool process_is_io_worker(pid_t thread)
+{
+    char *stat = caller_read_file(thread, "stat");
+    bool is_worker = stat && (stat_field(stat, STAT_FLAGS) & TASK_IO_WORKER);
+    free(stat);
+    return is_worker;
 }
 
 static bool file_begins_with(pid_t pid, const char *file, const char *prefix)

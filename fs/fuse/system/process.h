@@ -24,6 +24,9 @@ bool process_has_exited(uint64_t process);
 bool process_is_ancestor(uint64_t process, pid_t thread);
 /* Returns true if @thread is in an uninterruptible sleep. */
 bool process_is_blocked(pid_t thread);
+/* Returns true if the kernel has created @thread for io_uring: a worker, or the thread of SQPOLL.
+ */
+bool process_is_io_worker(pid_t thread);
 bool process_is_postgresql(pid_t thread);
 /* Returns true if a child of a PostgreSQL server has the working directory @ino, on the filesystem
  * whose st_dev has the minor @device. */

@@ -6,7 +6,9 @@
  *   PAXFS_TEST_NO_MMAP     It does not offer FUSE_DIRECT_IO_ALLOW_MMAP, as before Linux 6.6.
  *   PAXFS_TEST_AS_6_12     uname() and FUSE_INIT report the versions of Linux 6.12.
  *   PAXFS_TEST_URING_WORKS The probe of io_uring gets a cached descriptor, and so finds no fault.
+ *   PAXFS_TEST_URING_FAILS That probe cannot query its file position, and so reports the fault.
  *   PAXFS_TEST_NO_ATTACH   /proc/PID/syscall and stack cannot be read, as with Yama at 3.
+ *   PAXFS_TEST_NO_STACK    Only the stack cannot be read, as without CAP_SYS_ADMIN.
  *   PAXFS_TEST_QUERIES     An existing file, which grows by a byte at each read of those two.
  *   PAXFS_TEST_NO_MINCORE  mincore() fails, as under a system call filter.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
@@ -85,12 +87,16 @@ static bool is_fuse_device(int fd)
     return fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(10, 229);
 }
 
-static bool needs_attach(int fd)
+static bool has_path(int fd, const char *pattern)
 {
     char link[32], path[64] = "";
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 &&
-           (fnmatch("/proc/*/syscall", path, 0) == 0 || fnmatch("/proc/*/stack", path, 0) == 0);
+    return readlink(link, path, sizeof path - 1) > 0 && fnmatch(pattern, path, 0) == 0;
+}
+
+static bool needs_attach(int fd)
+{
+    return has_path(fd, "/proc/*/syscall") || has_path(fd, "/proc/*/stack");
 }
 
 static void count_query(int fd)
@@ -103,7 +109,8 @@ static void count_query(int fd)
 
 static bool is_denied(int fd)
 {
-    if (!number_in("PAXFS_TEST_NO_ATTACH") || !needs_attach(fd))
+    if (!(number_in("PAXFS_TEST_NO_ATTACH") && needs_attach(fd)) &&
+        !(number_in("PAXFS_TEST_NO_STACK") && has_path(fd, "/proc/*/stack")))
         return false;
     errno = EPERM;
     return true;
@@ -164,11 +171,13 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
         errno = ENOENT;
         return -1;
     }
-    if (header && number_in("PAXFS_TEST_URING_WORKS") &&
-        iovec[1].iov_len == sizeof(struct fuse_open_out)) {
+    if (header && iovec[1].iov_len == sizeof(struct fuse_open_out)) {
         struct fuse_open_out *opened = iovec[1].iov_base;
-        if (opened->fh == 0 && opened->open_flags == FOPEN_DIRECT_IO)
+        bool is_probe = opened->fh == 0 && opened->open_flags == FOPEN_DIRECT_IO;
+        if (is_probe && number_in("PAXFS_TEST_URING_WORKS"))
             opened->open_flags = 0;
+        if (is_probe && number_in("PAXFS_TEST_URING_FAILS"))
+            opened->open_flags |= FOPEN_NONSEEKABLE;
     }
     return REAL(writev)(fd, iovec, count);
 }

@@ -19,9 +19,9 @@ def map_ring(fd, size, offset):
 
 
 class Ring:
-    def __init__(self):
-        parameters = ctypes.create_string_buffer(120)
-        self.fd = libc.syscall(SETUP, 1, parameters)
+    def __init__(self, entries=1, flags=0):
+        self.parameters = parameters = ctypes.create_string_buffer(struct.pack("8xI", flags), 120)
+        self.fd = libc.syscall(SETUP, entries, parameters)
         if self.fd < 0:
             skip("io_uring is not available: " + os.strerror(ctypes.get_errno()))
         self.completions, = struct.unpack_from("I", parameters, 4)

@@ -1,0 +1,273 @@
+"""io_uring on a kernel that does not advance the offset of a direct descriptor (fs/fuse/system/io_uring.h).
+
+The running kernel may lack that fault, so these tests imitate it. The daemon's probe is made to report it, and the tests
+themselves repeat the offsets that a faulty kernel would repeat."""
+import ctypes, errno, os, resource, select, struct
+
+from files import errno_of, read, write
+from harness import check, skip, test
+from kernels import require_cache_none, system
+from page_cache import cached_pages
+from ring import AT_POSITION, ENTER, Ring, libc, map_ring
+
+REGISTER, REGISTER_RING_FDS = 427, 20
+SETUP_SQPOLL = 2
+ENTER_GETEVENTS, ENTER_SQ_WAKEUP, ENTER_REGISTERED_RING = 1, 2, 16
+ENTRY_LINK, ENTRY_ASYNC, ENTRY_SKIP_SUCCESS = 4, 16, 64
+POLL_ADD = 6
+BLOCKS = b"first ", b"second ", b"third"
+LOG = bytes(range(100))
+
+
+class Inline(Ring):
+    """The submitting thread runs each operation in io_uring_enter()."""
+    setup_flags, enter_flags, entry_flags = 0, 0, 0
+
+    def __init__(self):
+        super().__init__(2, self.setup_flags)
+        self.entries = map_ring(self.fd, 128, 0x10000000)
+        array_at, = struct.unpack_from("I", self.parameters, 64)
+        self.words[array_at // 4 + 1] = 1 # each place of the queue has its own entry
+
+    def queue(self, opcode, flags, fd, offset=0, address=0, size=0, events=0):
+        tail = self.words[self.submitted_at // 4]
+        struct.pack_into("BBHiQQII32x", self.entries, tail % 2 * 64, opcode, flags, 0, fd, offset, address, size, events)
+        self.words[self.submitted_at // 4] = tail + 1
+
+    def enter(self, count, awaited):
+        libc.syscall(ENTER, self.fd, count, awaited, ENTER_GETEVENTS | self.enter_flags, None, ctypes.c_size_t(0))
+
+    def submit(self, *operation):
+        self.queue(*operation)
+        self.enter(1, 0)
+
+    def run(self, opcode, fd, address, size, offset):
+        taken = self.words[self.taken_at // 4]
+        self.submit(opcode, self.entry_flags, fd, offset, address, size)
+        while self.words[self.completed_at // 4] == taken:
+            self.enter(0, 1)
+        result = self.words[self.results_at // 4 + 4 * (taken % self.completions) + 2]
+        self.words[self.taken_at // 4] = taken + 1
+        if result < 0:
+            raise OSError(-result, os.strerror(-result))
+        return result
+
+    def close(self):
+        os.close(self.fd)
+
+
+class Worker(Inline):
+    """A worker thread of the kernel runs each operation."""
+    entry_flags = ENTRY_ASYNC
+
+
+class Polling(Inline):
+    """The thread of SQPOLL runs each operation."""
+    setup_flags, enter_flags = SETUP_SQPOLL, ENTER_SQ_WAKEUP
+
+
+class Registered(Inline):
+    """The instance has no descriptor."""
+    enter_flags = ENTER_REGISTERED_RING
+
+    def __init__(self):
+        super().__init__()
+        update = ctypes.create_string_buffer(struct.pack("iIQ", -1, 0, self.fd))
+        if libc.syscall(REGISTER, self.fd, REGISTER_RING_FDS, update, 1) != 1:
+            skip("cannot register an io_uring instance: " + os.strerror(ctypes.get_errno()))
+        os.close(self.fd)
+        self.fd, = struct.unpack_from("I", update)
+
+    def close(self):
+        pass
+
+
+class Linked(Inline):
+    """Each operation waits for a pipe. The submitting thread runs it at the end of its write() to that pipe."""
+
+    def submit(self, *operation):
+        reader, writer = os.pipe()
+        self.queue(POLL_ADD, ENTRY_LINK | ENTRY_SKIP_SUCCESS, reader, events=select.POLLIN)
+        self.queue(*operation)
+        self.enter(2, 0)
+        os.write(writer, b"x")
+        os.close(reader)
+        os.close(writer)
+
+
+class RegisteredLinked(Registered, Linked):
+    pass
+
+
+ALL_RINGS = Inline, Worker, Polling, Registered, Linked, RegisteredLinked
+
+
+def start(c, **settings):
+    require_cache_none() # before Linux 6.6, a readable descriptor uses the page cache
+    c.environment = lambda: system(c, uring_fails=1, **settings)
+    c.up()
+
+
+def become_large(count=3000):
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    for _ in range(count):
+        os.dup(0)
+
+
+def create(c, name, data=b""):
+    """Returns the path of a new file, and a descriptor at its beginning."""
+    path = c.mnt(1, name)
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    if data:
+        write(path, data)
+    return path, fd
+
+
+def at_position(fd, operation):
+    """Returns the result of @operation, or None if it is refused. Undoes its effect on a direct descriptor's position."""
+    position = os.lseek(fd, 0, os.SEEK_CUR)
+    try:
+        result = operation()
+    except OSError as e:
+        check(e.errno == errno.EOPNOTSUPP, "an unexpected error: %s" % e)
+        return None
+    if cached_pages(fd) == 0:
+        os.lseek(fd, position, os.SEEK_SET)
+    return result
+
+
+def check_writes(ring, path, fd, between=lambda: None):
+    """The file must have exactly the blocks whose writes have succeeded."""
+    written = b""
+    for block in BLOCKS:
+        if at_position(fd, lambda: ring.write(fd, block, AT_POSITION)) is None:
+            break
+        written += block
+        between()
+    check(written and read(path) == written, "%s: wrote %r, but the file has %r" % (path, written, read(path)))
+
+
+def check_reads(ring, path, fd):
+    """Reads at the position must return consecutive parts of the file, or fail."""
+    parts = [at_position(fd, lambda: ring.read(fd, 10, AT_POSITION)) for _ in range(2)]
+    check(parts in ([LOG[:10], LOG[10:20]], [LOG[:10], None]), "%s: the reads return %r" % (path, parts))
+
+
+def check_short_read(ring, path, fd, between=lambda: None):
+    """A faulty kernel continues a short read at its original offset, and appends the result to the first part. The first
+    part is read by pread() here, so that a kernel which does have the fault leaves the continuation to the test."""
+    check(os.pread(fd, 8192, 10) == LOG[10:], "%s: the short read returns wrong data" % path)
+    between()
+    if cached_pages(fd) == 0:
+        check(errno_of(ring.read, fd, 8192 - len(LOG[10:]), 10) == errno.EINTR, "%s: the data is repeated" % path)
+    check(ring.read(fd, 8192, 0) == LOG, "%s: a short read of io_uring returns wrong data" % path)
+
+
+def check_rings(c, kinds):
+    for kind in kinds:
+        ring, name = kind(), kind.__name__
+        check_writes(ring, *create(c, name + ".written"))
+        check_reads(ring, *create(c, name + ".read", LOG))
+        check_short_read(ring, *create(c, name + ".short", LOG))
+        ring.close()
+
+
+@test(nodes=1, up=False)
+def a_large_process_gets_the_right_data_or_an_error(c):
+    start(c)
+    become_large()
+    check_rings(c, ALL_RINGS)
+
+
+@test(nodes=1, up=False)
+def an_instance_without_a_descriptor_gets_the_right_data_or_an_error(c):
+    start(c)
+    check_rings(c, (Registered, RegisteredLinked))
+
+
+@test(nodes=1, up=False)
+def the_system_call_and_the_kind_of_thread_suffice_without_the_stack(c):
+    start(c, no_stack=1)
+    become_large()
+    check_rings(c, (Inline, Worker, Polling, Registered))
+
+
+@test(nodes=1, up=False)
+def the_threads_of_io_uring_are_recognized_without_their_system_call(c):
+    start(c, no_attach=1)
+    become_large()
+    check_rings(c, (Worker, Polling))
+
+
+@test(nodes=1, up=False)
+def an_instance_that_is_older_than_the_other_descriptors_has_no_restrictions(c):
+    start(c)
+    ring = Inline()
+    become_large()
+    path, fd = create(c, "file")
+    check_writes(ring, path, fd)
+    check(read(path) == b"".join(BLOCKS), "a write was refused")
+
+
+@test(nodes=1, up=False)
+def an_instance_that_is_created_after_an_open_gets_the_right_data_or_an_error(c):
+    start(c)
+    for size in "small", "large":
+        for kind in ALL_RINGS:
+            name = "%s-%s" % (size, kind.__name__)
+            before = create(c, name + ".before") # the daemon remembers for up to a second that there is no instance
+            ring = kind()
+            check_writes(ring, *create(c, name + ".after"))
+            check_writes(ring, *before)
+            ring.close()
+        become_large(400)
+
+
+@test(nodes=1, up=False)
+def thousands_of_other_descriptors_do_not_hide_a_repeated_offset(c):
+    start(c)
+    other, _ = create(c, "other", LOG)
+    path, fd = create(c, "file")
+
+    def use_other_descriptors():
+        for _ in range(9000):
+            with open(other, "a+b", 0) as f: # O_APPEND keeps the descriptor direct
+                os.pread(f.fileno(), 1, 0)
+    check_writes(Inline(), path, fd, use_other_descriptors)
+
+
+@test(nodes=1, up=False)
+def another_read_does_not_hide_the_continuation_of_a_short_read(c):
+    start(c)
+    path, fd = create(c, "file", LOG)
+    check_short_read(Worker(), path, fd, lambda: os.pread(fd, 1, 50))
+
+
+def check_ordinary_calls(c, name):
+    """Each call repeats the offset of the previous one, which is also the file position."""
+    path, fd = create(c, name, LOG)
+    sink = os.memfd_create("sink")
+    calls = (lambda: os.read(fd, 10), lambda: os.pread(fd, 10, 0), lambda: os.readv(fd, [bytearray(10)]),
+             lambda: os.preadv(fd, [bytearray(10)], -1), lambda: os.sendfile(sink, fd, 0, 10),
+             lambda: os.write(fd, LOG), lambda: os.pwrite(fd, LOG, 0), lambda: os.writev(fd, [LOG]),
+             lambda: os.read(fd, 8192), lambda: os.read(fd, 8192 - len(LOG)))
+    for call in calls * 2:
+        os.lseek(fd, 0, os.SEEK_SET)
+        check(call(), "a call has transferred nothing")
+    check(cached_pages(fd) == 0 and read(path) == LOG, "the descriptor is cached, or the file has changed")
+
+
+@test(nodes=1, up=False)
+def a_large_process_with_an_instance_can_repeat_an_offset_in_ordinary_calls(c):
+    start(c)
+    become_large()
+    ring = Inline()
+    for hidden in "nothing", "no_stack", "no_attach":
+        if hidden != "nothing":
+            c.stop(1)
+            c.start(1, env=system(c, uring_fails=1, **{hidden: 1}))
+        check_ordinary_calls(c, hidden)
+    _, fd = create(c, "explicit")
+    for _ in range(3):
+        check(ring.write(fd, LOG, 100) == len(LOG), "io_uring cannot repeat an offset that differs from the position")
