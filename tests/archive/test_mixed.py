@@ -6,7 +6,7 @@ from harness import REPOSITORY, check, run, scratch_directory, test, wait_until
 from machines import bare_network, run_on_all, writing
 from packages import archive, archive_path, unpack
 
-LAST = "edefc6f0"
+LAST = "7a7c5e63"
 QEMU = "qemu-aarch64 -cpu cortex-a72 -R 64G" # see tests/arm64
 # An emulated program cannot execute another one without a change to the machine's binfmt_misc, so native programs
 # start the arm64 daemon. Its state directory has no unit, because the unit's limits would stop qemu.
@@ -54,5 +54,7 @@ def a_mixed_cluster_upgrades_under_load(archive):
         arm.run("readlink /proc/%d/exe | grep qemu-aarch64" % arm.daemon())
         arm.run("cp archive.tar.gz /srv/shared") # large enough for the vector code of the hash
         run_on_all(cluster, "cmp archive.tar.gz /srv/shared/archive.tar.gz && paxfs status --wait 60")
-        check(old not in native.run("paxfs upgrade finish && paxfs upgrade").output, "a host runs the release")
+        new = native.run("paxfs --version").output.split()[1] # that of the release, until the version is raised
+        versions = native.run("paxfs upgrade finish && paxfs upgrade").output
+        check(old == new or old not in versions, "a host runs the release")
         arm.run(QEMU + " arm64/files/sbin/paxfs verify")

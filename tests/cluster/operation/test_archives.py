@@ -16,8 +16,8 @@ from kernels import kernel
 from light_member import CHUNK, LIGHT
 from outages import paxfs
 from page_cache import is_cached
-from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, THIRTEENTH, TWELFTH, check_no_quarantine,
-                      extract, finish, level)
+from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, THIRTEENTH, TWELFTH,
+                      check_no_quarantine, extract, finish, level)
 from state_copies import life
 from volumes import Service, data, files, write
 
@@ -461,12 +461,12 @@ def data_stored_by_version_0_14_with_an_arbiter_opens_intact(c: harness.Cluster)
 
 @test(up=False)
 def data_stored_by_version_0_14_2_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
-    open_records(c, 14, LAST)
+    open_records(c, 14, LAST_OF_14)
 
 
 @test(up=False)
 def data_stored_by_version_0_14_2_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
-    open_arbiter(c, 14, LAST)
+    open_arbiter(c, 14, LAST_OF_14)
 
 
 @test(up=False)
@@ -477,6 +477,16 @@ def data_stored_by_version_1_0_keeps_the_meaning_of_its_records(c: harness.Clust
 @test(up=False)
 def data_stored_by_version_1_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
     open_arbiter(c, 15)
+
+
+@test(up=False)
+def data_stored_by_version_1_0_0_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 15, LAST)
+
+
+@test(up=False)
+def data_stored_by_version_1_0_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 15, LAST)
 
 
 @test(nodes=1, up=False)

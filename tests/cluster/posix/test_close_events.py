@@ -279,7 +279,7 @@ def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
 
 
 @test(up=False)
-def a_file_that_the_last_release_has_opened_stays_open_after_the_upgrade(c):
+def a_file_that_version_0_14_2_has_opened_stays_open_after_the_upgrade(c):
     need_resend()
     previous = releases.up_at_level_14(c, old=2)
     writer = releases.Installation(c, 2, os.path.dirname(previous.paxfs))

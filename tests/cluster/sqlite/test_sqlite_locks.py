@@ -184,9 +184,25 @@ def transaction_locks_survive_a_crash_of_the_daemon(c):
 
 
 @test(up=False)
-def transaction_locks_survive_an_upgrade_and_end_the_mount_in_a_downgrade(c):
+def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
     outages.need_takeover()
     previous = releases.released_programs(c, releases.LAST)
+    previous.up()
+    previous.command(1, "ahead", "off")
+    host = releases.Installation(c, 2, os.path.dirname(previous.paxfs))
+    with Services() as services:
+        first, second = User(c, 2, services), User(c, 2, services)
+        first.lock_locally(F_WRLCK, WRITE_BYTE)
+        host.restart(os.path.dirname(harness.PAXFS))
+        check(second.errno(F_WRLCK, WRITE_BYTE) == errno.EAGAIN, "the lock of the old daemon is ignored")
+        first.lock(F_UNLCK, WRITE_BYTE)
+        second.lock_locally(F_WRLCK, WRITE_BYTE)
+
+
+@test(up=False)
+def transaction_locks_survive_an_upgrade_and_end_the_mount_in_a_downgrade(c):
+    outages.need_takeover()
+    previous = releases.released_programs(c, releases.LAST_OF_14)
     previous.up()
     previous.command(1, "ahead", "off")
     old = os.path.dirname(previous.paxfs)

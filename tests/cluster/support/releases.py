@@ -20,8 +20,9 @@ ELEVENTH = "95d182cc"   # version 0.11.0, which also contains feature level 10
 TWELFTH = "e2be76a3"    # version 0.12.0
 THIRTEENTH = "114db5c5" # version 0.13.0
 FOURTEENTH = "b361ef29" # version 0.14.1
-LAST = "edefc6f0"       # version 0.14.2, the last release
-FIFTEENTH = "bbda4c3e"  # version 1.0.0
+LAST_OF_14 = "edefc6f0" # version 0.14.2
+FIFTEENTH = "bbda4c3e"  # the commit that finished feature level 15, before the release of 1.0.0
+LAST = "7a7c5e63"       # version 1.0.0, the last release
 LEVEL = 15           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
@@ -93,16 +94,20 @@ def level_of(version: str) -> int:
     return {0: 0, 1: 15}[major] + minor
 
 
-def up_at_level_14(c: harness.Cluster, old: int = 3) -> Programs:
-    """Only node @old runs version 0.14.2, which keeps the feature level from rising. Returns its programs."""
-    previous = released_programs(c, LAST)
+def up_with_old_host(c: harness.Cluster, commit: str, old_level: int, old: int = 3) -> Programs:
+    """Only node @old runs the release @commit, which keeps the feature level at @old_level. Returns its programs."""
+    previous = released_programs(c, commit)
     previous.up()
-    wait_until(lambda: all(level(c, k) == 14 for k in c.numbers()), 20, "feature level 14")
+    wait_until(lambda: all(level(c, k) == old_level for k in c.numbers()), 20, "feature level %d" % old_level)
     for k in c.numbers():
         if k != old:
             c.stop(k)
             c.start(k)
     return previous
+
+
+def up_at_level_14(c: harness.Cluster, old: int = 3) -> Programs:
+    return up_with_old_host(c, LAST_OF_14, 14, old)
 
 
 def extract(c: harness.Cluster, archive: str) -> None:
