@@ -1,7 +1,7 @@
 """Small disks, and ways to fill them."""
 import errno, glob, os, time
 
-from files import KIB, MIB
+from files import KIB, MIB, errno_of
 from harness import Failed, check, run, wait_until
 
 DISK = 200 * MIB
@@ -26,6 +26,15 @@ def write_until_full(path, sizes, failures):
     except OSError as e:
         if e.errno != errno.ENOSPC:
             failures.append("%s: %s" % (path, e))
+
+
+def fill_completely(path):
+    """Appends to one file until not even a page fits."""
+    with open(path, "ab", buffering=0) as f:
+        for size in MIB, 64 * KIB, 4 * KIB:
+            while not (error := errno_of(f.write, os.urandom(size))):
+                pass
+            check(error == errno.ENOSPC, "%s: %s" % (path, os.strerror(error)))
 
 
 def expect_full(path):

@@ -89,6 +89,11 @@ def level(c: harness.Cluster, k: int) -> int:
     return c.status(k)["membership"]["level"]
 
 
+def await_level_begun(c: harness.Cluster) -> None:
+    """Needs PAXFS_UNFINISHED in the environment of the daemons."""
+    wait_until(lambda: all(level(c, k) == LEVEL + 1 for k in c.running()), 20, "the unfinished feature level")
+
+
 def level_of(version: str) -> int:
     major, minor = map(int, version.split(".")[:2])
     return {0: 0, 1: 15}[major] + minor
