@@ -35,6 +35,12 @@ static bool has_ample_room(const struct apply *a, uint64_t size)
     return space_check(&a->s->meta, chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD)) == 0;
 }
 
+static bool may_use_reserve(const struct apply *a)
+{
+    return a->c->op == FS_WRITE && (a->c->flags & FS_WRITE_MAPPED) &&
+           a->s->membership.level >= LEVEL_MAPPING_RESERVE;
+}
+
 /* There is room for @size bytes at @offset. */
 static int check_room(struct apply *a, const struct inode *inode, uint64_t offset, uint64_t size)
 {
@@ -42,6 +48,8 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
         return 0;
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
+    if (rc == 0 && may_use_reserve(a))
+        return space_check_mapped(&a->s->meta, growth);
     return rc ? rc : space_check(&a->s->meta, growth);
 }
 

@@ -31,10 +31,21 @@ void space_change(struct meta *m, int64_t bytes)
         space_add(m, (uint64_t)bytes);
 }
 
+static int check_limit(uint64_t space, uint64_t limit, uint64_t growth)
+{
+    if (growth == 0 || limit == 0)
+        return 0;
+    bool is_full = space >= limit;
+    return is_full || growth > limit - space ? ENOSPC : 0;
+}
+
 int space_check(const struct meta *m, uint64_t growth)
 {
-    if (growth == 0 || m->capacity == 0)
-        return 0;
-    bool is_full = m->space >= m->capacity;
-    return is_full || growth > m->capacity - m->space ? ENOSPC : 0;
+    return check_limit(m->space, m->capacity, growth);
+}
+
+int space_check_mapped(const struct meta *m, uint64_t growth)
+{
+    uint64_t limit = m->capacity + m->capacity / 64;
+    return check_limit(m->space, limit < m->capacity ? UINT64_MAX : limit, growth);
 }

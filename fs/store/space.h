@@ -62,5 +62,8 @@ void space_change(struct meta *m, int64_t bytes);
 
 /* 0, or ENOSPC: there is no room for @growth bytes more. */
 int space_check(const struct meta *m, uint64_t growth);
+/* The same for the writeback of a mapping, whose program cannot repeat it. It may exceed the
+ * capacity by a 64th, which is within the reserve of every disk (state/shares.h). */
+int space_check_mapped(const struct meta *m, uint64_t growth);
 
 #endif
