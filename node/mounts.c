@@ -115,6 +115,8 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
         .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
         .open_files = h->takeover ? &h->takeover->open_files : NULL,
+        .current_pages = h->takeover ? h->takeover->current_pages : NULL,
+        .lost_pages = h->takeover ? &h->takeover->lost_pages : NULL,
         .is_direct = m->is_direct,
         .is_buffered = m->is_buffered,
         .is_parallel = m->is_parallel,

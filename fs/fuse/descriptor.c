@@ -26,6 +26,8 @@ static const struct rule {
     {DESCRIPTOR_CACHED, .with = OPENER_USES_URING | OPEN_O_DIRECT},
     /* Readers must see all of a write or none of it. */
     {DESCRIPTOR_DIRECT, .with = OPEN_WRITES},
+    /* A cached read of these pages would fail. */
+    {DESCRIPTOR_DIRECT, .with = FILE_HAS_LOST_PAGES},
     /* The file has nothing to cache, and may be a new log. */
     {DESCRIPTOR_DIRECT, .with = FILE_IS_EMPTY},
     /* The file is likely to shrink again, and a cached read could then return zeros. */

@@ -26,7 +26,8 @@ enum descriptor_fact {
     FILE_IS_LOG = 1 << 14,
     OPENER_USES_URING = 1 << 15,
     OPENER_IS_SHELL = 1 << 16,
-    DESCRIPTOR_ALL_FACTS = (1 << 17) - 1,
+    FILE_HAS_LOST_PAGES = 1 << 17, /* fs/fuse/tables/lost_pages.h */
+    DESCRIPTOR_ALL_FACTS = (1 << 18) - 1,
 };
 
 enum descriptor_mode {

@@ -130,6 +130,8 @@ struct frontend_config {
     struct shrunk_files *shrunk_files;     /* NULL without `kept` */
     struct sqlite_memory *sqlite;          /* NULL without `kept` */
     struct open_files_memory *open_files;  /* NULL without `kept` */
+    struct current_pages *current_pages;   /* one for each held outcome; NULL without `kept` */
+    struct lost_pages_memory *lost_pages;  /* NULL without `kept` */
     struct streams *streams;               /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
     bool is_direct;         /* cache=none: read() bypasses the page cache */

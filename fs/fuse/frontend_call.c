@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "fs/fuse/lock_queue.h"
+#include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/caller.h"
 
 enum { SIGNAL_CHECKS_MAX = 32 }; /* per tick */
@@ -209,6 +210,9 @@ bool call_claim(struct call *c)
 static void answer_early(struct call *c, int error)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
+    if (c->fence.is_writeback)
+        refused_pages_add(c->frontend, c->u.change.ino, c->u.change.offset, c->u.change.size, error,
+                          false);
     if (c->is_lock && c->u.lock.epoch) {
         c->u.lock.abandoned(c, c->u.lock.epoch);
     } else if (!c->is_certain) {

@@ -20,6 +20,7 @@
 #define INTERRUPT_PATIENCE_NS (2 * NS_PER_S) /* the longest stall while a majority is there */
 
 typedef void answer_fn(struct call *c, const struct fs_outcome *outcome);
+typedef void resume_fn(struct call *c, const struct fs_outcome *outcome);
 typedef void verdict_fn(struct call *change, int error);
 
 /* How a change and its reply affect the kernel's cached pages. */
@@ -28,6 +29,7 @@ enum change_pages {
     CHANGE_WRITES_DIRECT,
     CHANGE_WRITES_CACHED,
     CHANGE_WRITES_BACK,
+    CHANGE_ZEROES,
     CHANGE_SETS_ATTRIBUTES,
     CHANGE_TRUNCATES,
 };
@@ -72,6 +74,8 @@ struct call {
     _Atomic bool is_applied;    /* see call_on_applied() */
     struct call *later; /* the next one that waits as call_submit_unlock() says, or is held */
     struct call_fence fence;
+    struct overlap overlap;
+    resume_fn *on_turn; /* continues the call when `overlap` need not wait any longer */
     _Atomic uint32_t refs;
     union {
         struct {
@@ -90,6 +94,7 @@ struct call {
             bool look_again;  /* EEXIST becomes ESTALE */
             bool is_resent;
             bool locks_no_page; /* a cached WRITE whose reply can wait for a drop */
+            bool met_pages;     /* a direct WRITE that began while pages may have been modified */
             enum change_pages pages;
         } change;
         struct {

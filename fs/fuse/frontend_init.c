@@ -12,6 +12,7 @@
 #define INIT_OVER_IO_URING     (UINT64_C(1) << 41)
 
 #define MINOR_COUNTS_EVICTIONS 42 /* Linux 6.14 */
+#define MINOR_AWAITS_WRITEBACK 44 /* Linux 6.16 */
 
 /* The reply that the kernel received from the first daemon. */
 static struct fuse_init_out reply_of(const struct takeover_init *init)
@@ -58,6 +59,7 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
                      (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT)) |
                      (offered & allowed & INIT_HAS_SYNCFS);
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
+    k->copies_writeback = in.minor < MINOR_AWAITS_WRITEBACK;
 }
 
 void init_on_request(struct kernel_features *k, const struct fuse_buf *request)

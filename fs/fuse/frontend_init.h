@@ -37,6 +37,7 @@ struct kernel_features {
     bool forgets_names;    /* fs/fuse/system/name_probe.h */
     bool maps_direct;      /* direct descriptors can be mapped (Linux 6.6) */
     bool unlocks_written;  /* whole pages are not locked during a cached WRITE (Linux 5.13) */
+    bool copies_writeback; /* a drop does not wait for a writeback in progress (before 6.16) */
     bool guards_uring;     /* fs/fuse/system/io_uring.h applies */
 };
 

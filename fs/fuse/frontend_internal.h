@@ -20,7 +20,9 @@
 #include "fs/fuse/linger.h"
 #include "fs/fuse/tables/fence_state.h"
 #include "fs/fuse/tables/locked.h"
+#include "fs/fuse/tables/lost_pages.h"
 #include "fs/fuse/tables/open_files.h"
+#include "fs/fuse/tables/overlaps.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/tables/snapshot_use.h"
 #include "fs/fuse/tables/stream_files.h"
@@ -76,6 +78,9 @@ struct dropper {
     struct queue resumes;
     _Atomic uint32_t count; /* of drops that are running or queued, and may need a worker */
     _Atomic bool is_held_used[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
+    /* shared_pages_await_queue(), whose folder depends on this one, and the numbers of its waits. */
+    void (*await_queue)(struct frontend *f);
+    _Atomic uint64_t queue_asked, queue_served;
 };
 
 /* The kernel's caches (docs/internals/kernel-cache.md). */
@@ -84,6 +89,7 @@ struct caches {
     struct page_table *pages;
     struct shrunk_files *shrunk; /* that of the config, if it has one */
     struct dropper dropper;
+    struct overlaps overlaps;
     struct lookups *lookups;
     struct renamed_dirs renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
@@ -216,6 +222,7 @@ struct frontend {
     struct outage_probe outage;
     struct replay_state replay;
     struct open_files *open_files;
+    struct lost_pages lost_pages;
     struct stream_files stream_files;
     struct uring_guard uring_guard;
     struct doubted_sizes doubted_sizes; /* for fs/fuse/ops/append.h */

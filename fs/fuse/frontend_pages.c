@@ -22,6 +22,7 @@ struct job {
     struct work work; /* its key is the inode number, except with await_raise() */
     struct queue_item item;
     void (*drop)(struct frontend *f, const struct job *job);
+    void (*postponed_drop)(struct frontend *f, const struct job *job); /* until a pause has ended */
     /* Optional; runs where calls are resumed. True: it has submitted another job for the call. */
     bool (*continues)(struct frontend *f, struct job *job);
     resume_fn *resume;
@@ -30,6 +31,7 @@ struct job {
     uint64_t from, to;     /* the bytes to drop */
     uint64_t change;       /* for pages_end_refresh() */
     _Atomic bool *is_used; /* of its place among the held outcomes; NULL: it has none */
+    struct current_pages *current_pages; /* of that place, or NULL */
 };
 
 /* Work that no call waits for. */
@@ -112,11 +114,31 @@ static void extend(struct frontend *f, const struct fs_attr *attr, uint64_t epoc
     pages_end_raise(f->caches.pages, attr->ino);
 }
 
+/* Older kernels write back a copy of a page, and a drop does not wait for a copy that was made
+ * before it. Such a writeback must still receive the change, and must not be resent without it. */
+static void await_writebacks(struct frontend *f, const struct job *job)
+{
+    struct overlap *o = &job->call->overlap;
+    bool awaits = f->kernel.copies_writeback && open_files_may_map(f->open_files, o->ino);
+    if (awaits)
+        f->caches.dropper.await_queue(f);
+    overlaps_on_dropped(&f->caches.overlaps, o);
+    while (awaits && overlaps_have_merged(&f->caches.overlaps, o) && !atomic_load(&f->stopping))
+        nanosleep(&(struct timespec){.tv_nsec = QUIET_POLL_NS}, NULL);
+}
+
+static void drop_for_zeroing(struct frontend *f, const struct job *job)
+{
+    drop_range(f, job);
+    await_writebacks(f, job);
+}
+
 static void drop_for_write(struct frontend *f, const struct job *job)
 {
     struct fs_attr written = job->outcome.attr;
     written.size = job->to; /* the pages beyond the write were not dropped */
     drop_range(f, job);
+    await_writebacks(f, job);
     extend(f, &written, job->call->epoch);
     pages_end_write(f->caches.pages, written.ino, true);
 }
@@ -273,9 +295,24 @@ static void submit(uint64_t ino, struct job what)
         return;
     atomic_fetch_sub(&d->count, 1);
     free(job);
-    if (what.drop == drop_for_write)
+    if (what.drop == drop_for_write || what.postponed_drop == drop_for_write)
         pages_end_write(what.call->frontend->caches.pages, ino, false);
     finish(&what);
+}
+
+/* Passes a job without a drop to the resuming thread. False: the mount is ending. */
+static bool push_resume(struct job what)
+{
+    struct frontend *f = what.call->frontend;
+    struct job *job = malloc(sizeof *job);
+    ASSERT(job); /* the call would wait forever, or continue with old data */
+    *job = what;
+    frontend_ref(f); /* another thread can end the call immediately */
+    int rc = queue_push(&f->caches.dropper.resumes, &job->item, 0);
+    frontend_unref(f);
+    if (rc < 0)
+        free(job);
+    return rc == 0;
 }
 
 static void *drop_main(void *context)
@@ -494,23 +531,14 @@ static bool plan_lock(struct frontend *f, struct job *job)
 /* The granting thread may hold the write buffer's lock, so another one reads the attributes. */
 bool hold_lock(struct call *c, resume_fn *resume)
 {
-    struct frontend *f = c->frontend;
-    if (!pages_need_refresh(f->caches.pages, c->u.lock.ino))
+    if (!pages_need_refresh(c->frontend->caches.pages, c->u.lock.ino))
         return false;
-    struct job *job = malloc(sizeof *job);
-    ASSERT(job); /* without the drop, a mapping would keep old data */
-    *job = (struct job){.drop = wait_to_retry,
-                        .continues = plan_lock,
-                        .resume = resume,
-                        .call = c,
-                        .outcome.error = EIO};
     request_set_wait(&c->request, WAIT_PAGES);
-    frontend_ref(f); /* another thread can end the call immediately */
-    int rc = queue_push(&f->caches.dropper.resumes, &job->item, 0);
-    frontend_unref(f);
-    if (rc < 0) /* the mount is ending */
-        free(job);
-    return rc == 0;
+    return push_resume((struct job){.drop = wait_to_retry,
+                                    .continues = plan_lock,
+                                    .resume = resume,
+                                    .call = c,
+                                    .outcome.error = EIO});
 }
 
 /* ---- changes ---- */
@@ -542,9 +570,12 @@ static bool keep_outcome(struct frontend *f, struct job *job)
             atomic_exchange(&f->caches.dropper.is_held_used[i], true))
             continue;
         job->is_used = &f->caches.dropper.is_held_used[i];
+        job->current_pages = f->config.current_pages ? &f->config.current_pages[i] : NULL;
         if (atomic_load(&kept->call) == job->call->request.call)
             return true;
         atomic_store(&kept->call, 0);
+        if (job->current_pages)
+            *job->current_pages = (struct current_pages){0};
         kept->outcome = job->outcome;
         atomic_store(&kept->call, job->call->request.call);
         return true;
@@ -571,6 +602,14 @@ static void await_raise(struct frontend *f, const struct job *job)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
+/* The writeback of a mapping could undo the direct change @c, unless its reply waits for a drop. */
+static bool is_exposed(const struct frontend *f, const struct call *c)
+{
+    const struct overlap *o = &c->overlap;
+    return (o->kind == OVERLAP_ZEROING || (o->kind == OVERLAP_DIRECT_WRITE && o->bytes)) &&
+           open_files_may_map(f->open_files, o->ino);
+}
+
 /* Fills in the drop that the reply to a change must wait for. False: there is none. */
 static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
 {
@@ -582,6 +621,11 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
             c->u.change.offset < job->outcome.offset ? c->u.change.offset : job->outcome.offset;
         job->to = job->outcome.offset + c->u.change.size;
         return pages_on_write(f->caches.pages, attr->ino, &job->from);
+    case CHANGE_ZEROES:
+        job->drop = drop_for_zeroing;
+        job->from = c->overlap.from;
+        job->to = c->overlap.to;
+        return pages_may_be_dirty(f->caches.pages, attr->ino) && is_exposed(f, c);
     case CHANGE_SETS_ATTRIBUTES:
         job->drop = drop_for_reply;
         return pages_on_reply(f->caches.pages, attr, c->epoch, PAGES_FOR_SETATTR, c->caller,
@@ -605,7 +649,8 @@ static bool leaves_old_pages(const struct call *c)
     if (c->u.change.pages == CHANGE_KEEPS_PAGES)
         return c->op == FS_WRITE || c->op == FS_FALLOCATE || c->op == FS_COPY ||
                c->op == FS_SNAPSHOT_COPY;
-    return c->u.change.pages == CHANGE_TRUNCATES || c->u.change.pages == CHANGE_WRITES_CACHED;
+    return c->u.change.pages == CHANGE_TRUNCATES || c->u.change.pages == CHANGE_WRITES_CACHED ||
+           c->u.change.pages == CHANGE_ZEROES;
 }
 
 /* With write-behind, an outcome can precede the announcement of committed changes. */
@@ -619,14 +664,15 @@ static void record_change(struct frontend *f, const struct call *c, const struct
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 
-static bool plan_cached_write(struct frontend *f, struct job *job)
+/* Submits the job's `postponed_drop`, unless the daemon is pausing. */
+static bool submit_unless_paused(struct frontend *f, struct job *job)
 {
     struct job next = *job;
     frontend_ref(f);                               /* another thread can end the call immediately */
     atomic_fetch_add(&f->caches.dropper.count, 1); /* delays a pause until the job is counted */
     bool waits = is_left_open(f, job->call);
-    next.drop = waits ? wait_to_retry : drop_range;
-    next.continues = waits ? plan_cached_write : NULL;
+    next.drop = waits ? wait_to_retry : job->postponed_drop;
+    next.continues = waits ? submit_unless_paused : NULL;
     submit(job->outcome.attr.ino, next);
     atomic_fetch_sub(&f->caches.dropper.count, 1);
     frontend_unref(f);
@@ -644,10 +690,29 @@ static bool hold_cached_write(struct frontend *f, struct job *job)
         return false; /* the caller drops all pages */
     if (!pages_on_cached_write(f->caches.pages, c->u.change.ino))
         return false;
+    job->postponed_drop = drop_range;
     if (c->u.change.locks_no_page && keep_outcome(f, job))
-        return plan_cached_write(f, job);
+        return submit_unless_paused(f, job);
     pages_refresh_at_lock(f->caches.pages, c->u.change.ino);
     return false;
+}
+
+static void on_applied(struct frontend *f, const struct job *job)
+{
+    struct overlap *o = &job->call->overlap;
+    uint64_t offset = job->call->op == FS_WRITE ? job->outcome.offset : o->from;
+    if (o->kind != OVERLAP_NONE)
+        resume_overlaps(overlaps_on_applied(&f->caches.overlaps, o, offset, job->current_pages));
+}
+
+/* The outcome is kept before other requests depend on it, because the next daemon needs it for
+ * them too. Without room for it, a crash would repeat the change, which is the smaller risk. */
+static bool hold_exposed(struct frontend *f, struct job *job)
+{
+    (void)keep_outcome(f, job);
+    on_applied(f, job);
+    job->postponed_drop = job->drop;
+    return submit_unless_paused(f, job);
 }
 
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)
@@ -658,6 +723,13 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
         return false;
     bool drops = plan_drop(f, c, &job);
     record_change(f, c, &outcome->attr);
+    if (!drops && c->u.change.met_pages && f->kernel.copies_writeback) {
+        job.drop = await_writebacks; /* another drop has removed the pages meanwhile */
+        drops = true;
+    }
+    if (drops && is_exposed(f, c))
+        return hold_exposed(f, &job);
+    on_applied(f, &job);
     if (c->u.change.pages == CHANGE_WRITES_CACHED)
         return hold_cached_write(f, &job);
     if (!drops)
@@ -673,21 +745,12 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
     return true;
 }
 
-static void resume_submit(struct call *c, const struct fs_outcome *none)
+void resume_overlaps(struct overlap *ready)
 {
-    (void)none;
-    call_submit(c);
-}
-
-void submit_after_drop(struct call *c)
-{
-    if (!pages_may_be_dirty(c->frontend->caches.pages, c->u.change.ino)) {
-        call_submit(c);
-        return;
+    for (struct overlap *next; ready; ready = next) {
+        struct call *c = container_of(ready, struct call, overlap);
+        next = ready->next_ready;
+        if (!push_resume((struct job){.resume = c->on_turn, .call = c}))
+            c->on_turn(c, NULL);
     }
-    submit(c->u.change.ino, (struct job){.drop = drop_range,
-                                         .resume = resume_submit,
-                                         .call = c,
-                                         .from = c->u.change.offset,
-                                         .to = c->u.change.offset + c->u.change.size});
 }

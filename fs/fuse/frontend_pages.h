@@ -9,9 +9,7 @@
 #ifndef FS_FRONTEND_PAGES_H
 #define FS_FRONTEND_PAGES_H
 
-#include "fs/fuse/read_op.h"
-
-typedef void resume_fn(struct call *c, const struct fs_outcome *outcome);
+#include "fs/fuse/frontend_call.h"
 
 /* The threads end once the pool is closed and empty. 0 or -errno. */
 int dropper_start(struct frontend *f);
@@ -34,9 +32,8 @@ bool hold_lock(struct call *c, resume_fn *resume);
 /* The outcome of the resent request @call, if the previous daemon held its reply; otherwise NULL.
  */
 const struct fs_outcome *held_outcome(const struct frontend *f, uint64_t call);
-/* Before Linux 6.6, a direct write leaves modified pages in place, and their write-back would undo
- * it. Submits the write @c after dropping them. */
-void submit_after_drop(struct call *c);
+/* Has the resuming thread continue the calls of the list @ready (fs/fuse/tables/overlaps.h). */
+void resume_overlaps(struct overlap *ready);
 /* A file or directory has changed without the kernel's knowledge. */
 void drop_soon(struct frontend *f, const struct fs_change *change);
 

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "fs/fuse/frontend_device.h"
+#include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/service.h"
 
@@ -209,13 +210,14 @@ static unsigned facts_of_table(const struct shrunk_files *t, uint64_t ino)
     return shrunk_files_is_log(t, ino, now_ns) ? FILE_IS_LOG : FILE_HAS_SHRUNK;
 }
 
-static unsigned facts_of_file(const struct frontend *f, const struct fs_attr *attr)
+static unsigned facts_of_file(struct frontend *f, const struct fs_attr *attr)
 {
     /* The store's time stops while the cluster is idle, and this host's clock may be behind. */
     uint64_t store_ns = store_time_ns(f->config.store), wall_ns = clock_wall_ns();
     enum mark_kind mark = mark_kind_at(attr->mark, MAX(store_ns, wall_ns));
     return (attr->size == 0 ? FILE_IS_EMPTY : 0) | (mark == MARK_LOG ? FILE_IS_LOG : 0) |
            (mark == MARK_SHRUNK ? FILE_HAS_SHRUNK : 0) |
+           (refused_pages_block_cache(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0) |
            facts_of_table(f->caches.shrunk, attr->ino);
 }
 
@@ -267,6 +269,7 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
 void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
 {
     pages_on_release(f->caches.pages, ino, flags);
+    refused_pages_on_release(f, ino);
     stream_files_on_release(&f->stream_files, ino, handle);
     streams_on_release(f->config.streams, handle);
     uring_on_release(&f->uring_guard, handle);

@@ -78,31 +78,32 @@ struct read_op {
     uint64_t size_before_fetch; /* the largest size of the file at a cache miss */
     /* It must include the buffers of streams from this one on. read_op_serve() replaces 0. */
     uint64_t first_buffer;
-    uint32_t repairs;           /* how often it waited for the repair of a record */
-    bool is_gate;               /* the reply lets path walks use a directory's cached names */
-    bool has_attributes;        /* the reply reports the attributes that were found */
-    bool is_for_read;           /* a GETATTR that the kernel sends before a read */
-    bool is_statx;              /* a GETATTR whose reply has the time of birth */
-    bool accepts_local;         /* the local store suffices, even if it is behind */
-    bool is_written_back;       /* it has waited for the modified pages of mappings */
-    bool has_index;      /* it has waited for a read index, so any later snapshot is current */
-    bool has_old_index;  /* another wait has followed */
-    bool has_slots;      /* it has waited for this host's write-behind changes */
-    bool has_fetched;    /* it has waited for chunks that were not cached */
-    bool needs_quorum;   /* it fails on a mount that has fallen back */
-    bool is_passed_on;   /* it has skipped a read index because the mount had fallen back */
-    bool is_stale;       /* it is being served as fs/fuse/stale_read.h describes */
-    bool is_overdue;     /* its `overdue` rule applies now */
-    bool plus;           /* READDIRPLUS */
-    const char *name;    /* NUL-terminated, or NULL */
+    uint32_t repairs;     /* how often it waited for the repair of a record */
+    bool is_gate;         /* the reply lets path walks use a directory's cached names */
+    bool has_attributes;  /* the reply reports the attributes that were found */
+    bool is_for_read;     /* a GETATTR that the kernel sends before a read */
+    bool is_statx;        /* a GETATTR whose reply has the time of birth */
+    bool accepts_local;   /* the local store suffices, even if it is behind */
+    bool is_written_back; /* it has waited for the modified pages of mappings */
+    bool has_index;       /* it has waited for a read index, so any later snapshot is current */
+    bool has_old_index;   /* another wait has followed */
+    bool has_slots;       /* it has waited for this host's write-behind changes */
+    bool has_fetched;     /* it has waited for chunks that were not cached */
+    bool needs_quorum;    /* it fails on a mount that has fallen back */
+    bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
+    bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */
+    bool is_overdue;      /* its `overdue` rule applies now */
+    bool plus;            /* READDIRPLUS */
+    const char *name;     /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
     uint32_t opcode;
     enum overdue_rule overdue;
-    uint64_t since_ns;   /* the start of a wait that was restarted; otherwise 0 */
-    uint64_t arrived_ns; /* with is_for_read */
-    uint64_t epoch;      /* pages_epoch() before its snapshot */
+    uint64_t since_ns;       /* the start of a wait that was restarted; otherwise 0 */
+    uint64_t arrived_ns;     /* with is_for_read */
+    uint64_t epoch;          /* pages_epoch() before its snapshot */
+    uint64_t overlap_serial; /* of a READ: overlaps_serial() before its snapshot */
 };
 
 static inline bool read_op_is_lookup(const struct read_op *op)

@@ -9,7 +9,9 @@
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
+#include "fs/fuse/tables/lost_pages.h"
 #include "fs/fuse/tables/open_files.h"
+#include "fs/fuse/tables/overlaps.h"
 #include "fs/fuse/tables/sqlite_memory.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/writebehind/streams.h"
@@ -90,6 +92,9 @@ struct takeover_state {
     struct sqlite_memory sqlite;
     /* Versions up to 0.14.2 erase this. */
     struct open_files_memory open_files;
+    /* Versions up to 1.0.0 erase the fields from here on. */
+    struct current_pages current_pages[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
+    struct lost_pages_memory lost_pages;
 };
 static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");

@@ -108,6 +108,13 @@ bool pages_are_only_mapped(struct page_table *t, uint64_t ino)
     return f && f->pages.mapped_size >= PAGES_MAPPED_MIN && f->readers <= f->mappers;
 }
 
+bool pages_are_used(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find(t, ino);
+    return f && f->is_cached;
+}
+
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);

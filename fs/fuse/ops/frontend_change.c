@@ -26,6 +26,8 @@
 #include "fs/fuse/ops/cached_write.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
+#include "fs/fuse/ops/shared_pages.h"
+#include "fs/fuse/refused_pages.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/system/caller.h"
 
@@ -34,6 +36,7 @@
 static void answer_change(struct call *c, bool is_awaited, int error,
                           const struct fs_outcome *outcome)
 {
+    shared_pages_end(c);
     if (is_awaited) {
         if (error < 0)
             fuse_reply_err(c->fuse, error == -ENOMEM ? ENOMEM : EIO);
@@ -71,6 +74,14 @@ static void drop_written_pages(struct frontend *f, enum change_pages pages, uint
         drop_soon(f, &(struct fs_change){.ino = ino, .slot = UINT64_MAX});
 }
 
+/* Apply refuses a change with EIO or EROFS if its author has lost the right to write. */
+static void note_refused_writeback(const struct call *c, int error, const struct fs_outcome *outcome)
+{
+    bool is_fenced = error == 0 && (outcome->error == EIO || outcome->error == EROFS);
+    refused_pages_add(c->frontend, c->u.change.ino, c->u.change.offset, c->u.change.size,
+                      error ? EIO : outcome->error, is_fenced);
+}
+
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
@@ -80,9 +91,11 @@ static void change_complete(struct request *request, int error, const struct fs_
     bool is_applied = error == 0 && outcome->error == 0;
     if (is_applied && holds_reply(c, outcome))
         return;
+    bool is_awaited = call_claim(c);
+    if (!is_applied && is_awaited && c->fence.is_writeback)
+        note_refused_writeback(c, error, outcome);
     if (!is_applied || outcome->offset != c->u.change.offset)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
-    bool is_awaited = call_claim(c);
     if (error == 0 && request->was_ahead && !is_awaited) {
         frontend_cache_on_unawaited(c->frontend, request);
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
@@ -132,11 +145,24 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
 {
     if (command->op == FS_SETATTR)
         return command->set & FS_SET_SIZE ? CHANGE_TRUNCATES : CHANGE_SETS_ATTRIBUTES;
+    if (command->op == FS_FALLOCATE &&
+        (command->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)))
+        return CHANGE_ZEROES;
     if (command->op != FS_WRITE || (command->flags & FS_WRITE_COPIED))
         return CHANGE_KEEPS_PAGES;
     if (worker_self()->asked.is_written_back)
         return CHANGE_WRITES_BACK;
     return command->lock.owner ? CHANGE_WRITES_DIRECT : CHANGE_WRITES_CACHED;
+}
+
+/* @command is about to fail with @error without reaching the node. */
+static void note_refusal(struct frontend *f, const struct fs_command *command, int error,
+                         bool is_fenced)
+{
+    enum change_pages pages = pages_changed_by(command);
+    if (pages == CHANGE_WRITES_BACK)
+        refused_pages_add(f, command->ino, command->offset, command->size, error, is_fenced);
+    drop_written_pages(f, pages, command->ino);
 }
 
 /* With write-behind, readers on this host see a change before its slot is applied. */
@@ -158,12 +184,14 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
-/* The previous daemon may not have dropped the pages of a cached write, and this one may be raising
- * the size of a truncated file. */
+/* The previous daemon may not have dropped the pages of a write, and this one may be raising the
+ * size of a truncated file. */
 static void answer_resent(struct call *c, const struct fs_outcome *held)
 {
     enum change_pages pages = c->u.change.pages;
-    if ((pages != CHANGE_WRITES_CACHED && pages != CHANGE_TRUNCATES) || !holds_reply(c, held))
+    bool may_wait =
+        pages == CHANGE_WRITES_CACHED || pages == CHANGE_TRUNCATES || shared_pages_inherit(c);
+    if (!may_wait || !holds_reply(c, held))
         answer_held(c, held);
 }
 
@@ -175,10 +203,8 @@ static void change_begin(struct call *c)
     const struct fs_outcome *held = c->u.change.is_resent ? held_outcome(f, c->request.call) : NULL;
     if (held)
         answer_resent(c, held);
-    else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
-        submit_after_drop(c);
     else if (!sqlite_frames_delay(c))
-        fencing_submit(c);
+        shared_pages_submit(c);
 }
 
 /* The session of a previous node ID cannot tell whether a resent change took effect. */
@@ -216,12 +242,12 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     uint64_t epoch = 0, handle = command->through;
     if (could_execute_twice(f) ||
         (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle)))) {
-        drop_written_pages(f, pages_changed_by(command), command->ino);
+        note_refusal(f, command, EIO, true);
         fuse_reply_err(fuse, EIO);
         return;
     }
     if (worker_refuses_change()) {
-        drop_written_pages(f, pages_changed_by(command), command->ino);
+        note_refusal(f, command, EROFS, false);
         fuse_reply_err(fuse, EROFS);
         return;
     }
@@ -262,7 +288,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
     refused = pid_files_admit(c, command);
     if (refused) {
-        drop_written_pages(f, c->u.change.pages, command->ino);
+        note_refusal(f, command, refused, true);
         call_discard(c, refused);
         return;
     }
@@ -274,6 +300,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         append_prepare(c, command);
     mark_if_unstable(f, command);
     if (request_encode(&c->request, command) < 0) {
+        note_refusal(f, command, ENOMEM, false);
         call_discard(c, ENOMEM);
         return;
     }
@@ -315,6 +342,9 @@ static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
 {
     if (c->u.change.pages == CHANGE_TRUNCATES && outcome->attr.size == 0)
         buffered_on_emptied(c->frontend, outcome->attr.ino);
+    if (c->u.change.pages == CHANGE_TRUNCATES)
+        refused_pages_on_truncate(c->frontend, outcome->attr.ino, c->fence.handle,
+                                  outcome->attr.size);
     reply_attr(c->fuse, &outcome->attr, 0, false);
 }
 
@@ -520,7 +550,10 @@ static void on_fallocate(fuse_req_t fuse, fuse_ino_t ino, int mode, off_t offset
 
 static void answer_copy(struct call *c, const struct fs_outcome *outcome)
 {
-    fuse_reply_write(c->fuse, outcome->offset);
+    if (outcome->offset > 0 && shared_pages_repeat_copy(c->frontend, c->u.change.ino))
+        fuse_reply_err(c->fuse, EOPNOTSUPP);
+    else
+        fuse_reply_write(c->fuse, outcome->offset);
 }
 
 void submit_copy(fuse_req_t fuse, struct fs_command *command)
@@ -529,6 +562,10 @@ void submit_copy(fuse_req_t fuse, struct fs_command *command)
     if (!could_execute_twice(fuse_req_userdata(fuse)) && rights_are_unknown(fuse) &&
         rights_may_have(fuse, command->ino, S_ISUID | S_ISGID)) {
         fuse_reply_err(fuse, EOPNOTSUPP); /* the kernel then uses WRITE, which has kill_suid */
+        return;
+    }
+    if (shared_pages_forbid_copy(fuse_req_userdata(fuse), command)) {
+        fuse_reply_err(fuse, EOPNOTSUPP);
         return;
     }
     void *bytes =

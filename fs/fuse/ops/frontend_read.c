@@ -13,6 +13,8 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/ops/shared_pages.h"
+#include "fs/fuse/refused_pages.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/store/space.h"
 
@@ -202,6 +204,16 @@ static bool could_leave_zeros(const struct read_op *op, uint64_t size)
     return !op->handle && (was_truncated_during_fetch || is_ahead_of_end);
 }
 
+static void send_data(fuse_req_t fuse, const struct iovec *pieces, int count)
+{
+    if (count == 0)
+        fuse_reply_buf(fuse, NULL, 0);
+    else if (count == 1)
+        fuse_reply_buf(fuse, pieces[0].iov_base, pieces[0].iov_len); /* saves an allocation */
+    else
+        fuse_reply_iov(fuse, pieces, count);
+}
+
 static void reply_data(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
@@ -213,12 +225,8 @@ static void reply_data(const struct read_op *op, const struct found *found)
     }
     if (f->kernel.guards_uring && op->handle && size > op->offset && size < end)
         uring_on_short_read(&f->uring_guard, op->handle, op->offset, end - size);
-    if (found->u.data.count == 0)
-        fuse_reply_buf(op->fuse, NULL, 0);
-    else if (found->u.data.count == 1)
-        fuse_reply_buf(op->fuse, pieces[0].iov_base, pieces[0].iov_len); /* saves an allocation */
-    else
-        fuse_reply_iov(op->fuse, pieces, found->u.data.count);
+    if (!shared_pages_hold_read(op, pieces, found->u.data.count))
+        send_data(op->fuse, pieces, found->u.data.count);
     if (f->config.atimes && !op->is_stale && !(op->open_flags & O_NOATIME))
         inode_reports_on_read(f->config.atimes, &found->u.data.attr);
 }
@@ -226,12 +234,13 @@ static void reply_data(const struct read_op *op, const struct found *found)
 static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *file)
 {
-    const struct frontend *f = fuse_req_userdata(fuse);
-    if (locked_look(f->locked, ino, file->fh).is_lost) { /* others may be changing it */
+    struct frontend *f = fuse_req_userdata(fuse);
+    bool is_direct = file->lock_owner != 0; /* a read that fills pages names no lock owner */
+    if (locked_look(f->locked, ino, file->fh).is_lost || /* others may be changing it */
+        refused_pages_fail_read(f, ino, file->fh, is_direct, (uint64_t)offset, size)) {
         fuse_reply_err(fuse, EIO);
         return;
     }
-    bool is_direct = file->lock_owner != 0; /* a read that fills pages names no lock owner */
     if (!is_direct)
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (reply_if_stuck(fuse, ino, file, offset, size))
@@ -251,6 +260,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         .handle = is_direct ? file->fh : 0,
         .offset = (uint64_t)offset,
         .size = size < WRITE_SIZE_MAX ? size : WRITE_SIZE_MAX,
+        .overlap_serial = overlaps_serial(&f->caches.overlaps),
     });
 }
 

@@ -28,6 +28,7 @@
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/session/takeover_resume.h"
@@ -71,6 +72,8 @@ static void frontend_free(struct frontend *f)
     stream_files_deinit(&f->stream_files);
     uring_guard_deinit(&f->uring_guard);
     open_files_free(f->open_files);
+    overlaps_deinit(&f->caches.overlaps);
+    lost_pages_deinit(&f->lost_pages);
     if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
@@ -312,10 +315,13 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     stream_files_init(&f->stream_files, config->is_buffered, config->service_rules);
     uring_guard_init(&f->uring_guard);
     f->open_files = open_files_new(config->open_files, config->resumes);
+    overlaps_init(&f->caches.overlaps, config->resumes);
+    f->caches.dropper.await_queue = shared_pages_await_queue;
 
     bool has_all = f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->locked && f->inodes.notify && f->caches.dropper.pool &&
                    f->caches.shrunk && f->sqlite.frames;
+    has_all &= lost_pages_init(&f->lost_pages, config->lost_pages, config->resumes) == 0;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;

@@ -11,6 +11,7 @@
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/frontend_lock.h"
+#include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/session/dispatch.h"
 #include "fs/fuse/sqlite/frames.h"
 
@@ -164,6 +165,7 @@ void resume_repeats(struct worker *w)
         count += rc > 0 && w->asked.is_repeat;
     }
     log_event(LOG_INFO, "event=resumed repeats=%lu", count);
+    shared_pages_on_resumed(f);
     f->config.backend.resumed(f->config.backend.context);
     pthread_mutex_lock(&f->threads.lock);
     f->threads.has_repeats = false;

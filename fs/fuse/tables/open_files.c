@@ -26,13 +26,15 @@ struct open_file {
     uint64_t request;
     uint64_t slot; /* it precedes the slot of a CREATE */
     enum open_use use;
-    uint32_t entry; /* in `memory` */
+    bool is_write_only; /* false if a previous daemon has opened it */
+    uint32_t entry;     /* in `memory` */
 };
 
 struct open_inode {
     UT_hash_handle hh;
     uint64_t ino;
     uint32_t counts[USE_COUNT];
+    uint32_t write_only_count;
 };
 
 struct open_files {
@@ -105,6 +107,7 @@ static struct open_file *begin_use(struct open_files *t, const struct open_file 
         HASH_ADD(hh, t->inodes, ino, sizeof inode->ino, inode);
     }
     inode->counts[fields->use]++;
+    inode->write_only_count += fields->is_write_only;
     struct open_file *file = malloc(sizeof *file);
     ASSERT(file);
     *file = *fields;
@@ -116,6 +119,7 @@ static void end_use(struct open_files *t, struct open_file **table, struct open_
     struct open_inode *inode = find_inode(t, file->key.ino);
     ASSERT(inode);
     inode->counts[file->use]--;
+    inode->write_only_count -= file->is_write_only;
     if (!inode->counts[USE_READ] && !inode->counts[USE_WRITE] && !inode->counts[USE_EXECUTE]) {
         HASH_DEL(t->inodes, inode);
         free(inode);
@@ -211,7 +215,8 @@ static void on_open(struct open_files *t, const struct fuse_in_header *in, uint6
     const struct open_file fields = {.key = key_of(in->opcode == FUSE_OPEN ? in->nodeid : 0, 0),
                                      .request = in->unique & ~RESENT,
                                      .slot = in->unique & RESENT ? 0 : applied,
-                                     .use = use_of(body->flags)};
+                                     .use = use_of(body->flags),
+                                     .is_write_only = (body->flags & O_ACCMODE) == O_WRONLY};
     LOCK_UNTIL_RETURN(t);
     if (in->unique & RESENT)
         forget_reply(t, fields.request);
@@ -310,6 +315,13 @@ bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use)
     LOCK_UNTIL_RETURN(t);
     const struct open_inode *inode = find_inode(t, ino);
     return inode && inode->counts[use] > 0;
+}
+
+bool open_files_may_map(struct open_files *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct open_inode *inode = find_inode(t, ino);
+    return t->is_incomplete || (inode && inode->counts[USE_WRITE] > inode->write_only_count);
 }
 
 bool open_files_are_incomplete(const struct open_files *t)

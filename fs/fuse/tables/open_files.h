@@ -43,6 +43,8 @@ void open_files_on_request(struct open_files *t, const struct fuse_in_header *in
 void open_files_on_reply(struct open_files *t, const struct iovec *reply, int count);
 
 bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use);
+/* @ino may have an O_RDWR descriptor, which a writable shared mapping needs. */
+bool open_files_may_map(struct open_files *t, uint64_t ino);
 /* The previous daemon could not save all open files. */
 bool open_files_are_incomplete(const struct open_files *t);
 /* The store can have a new file before the reply to its CREATE tells this table the inode. Returns

@@ -17,7 +17,8 @@ static bool should_be_direct(unsigned facts)
         return !loses_offset;
     bool is_forced = facts & OPEN_APPENDS || has_all(facts, OPTION_CACHE_NONE | KERNEL_MAPS_DIRECT);
     bool may_be_shipped = facts & FILE_IS_LOG && !(facts & OPENER_IS_SHELL);
-    bool is_useful = may_be_shipped || facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK);
+    bool is_useful = may_be_shipped ||
+                     facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK | FILE_HAS_LOST_PAGES);
     bool breaks_mmap = facts & OPEN_READS && !(facts & KERNEL_MAPS_DIRECT);
     bool breaks_uring = loses_offset || has_all(facts, OPENER_USES_URING | OPEN_O_DIRECT);
     return is_forced || (is_useful && !breaks_mmap && !breaks_uring);

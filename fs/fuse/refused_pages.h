@@ -1,0 +1,22 @@
+/* fs/fuse/refused_pages.h: makes a program fail instead of continuing without the pages whose
+ * writeback was refused. fs/fuse/tables/lost_pages.h has the reasons. Any thread. */
+#ifndef FS_FUSE_REFUSED_PAGES_H
+#define FS_FUSE_REFUSED_PAGES_H
+
+#include "fs/fuse/frontend_internal.h"
+
+/* The writeback of @size bytes at @offset is about to fail with the errno @error. @is_fenced is as
+ * in struct page_loss. */
+void refused_pages_add(struct frontend *f, uint64_t ino, uint64_t offset, uint64_t size, int error,
+                       bool is_fenced);
+/* Whether a READ through @handle must fail. @is_direct: it does not fill pages. */
+bool refused_pages_fail_read(struct frontend *f, uint64_t ino, uint64_t handle, bool is_direct,
+                             uint64_t offset, uint64_t size);
+/* Whether some reads that fill the pages of @ino fail, whatever their descriptor. */
+bool refused_pages_block_cache(struct frontend *f, uint64_t ino);
+/* This host has set the size of @ino through @handle, or by its path if that is 0. */
+void refused_pages_on_truncate(struct frontend *f, uint64_t ino, uint64_t handle, uint64_t size);
+/* A descriptor of @ino has been closed. */
+void refused_pages_on_release(struct frontend *f, uint64_t ino);
+
+#endif
