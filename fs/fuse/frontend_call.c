@@ -150,6 +150,12 @@ void call_unref(struct call *c)
     frontend_unref(f);
 }
 
+bool call_writes_current_pages(const struct call *c)
+{
+    return c->fence.is_writeback &&
+           !locked_is_retired(c->frontend->locked, c->u.change.ino, c->fence.handle);
+}
+
 /* ---- lists ---- */
 
 static void list_remove_locked(struct call *c)
@@ -210,7 +216,7 @@ bool call_claim(struct call *c)
 static void answer_early(struct call *c, int error)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
-    if (c->fence.is_writeback)
+    if (call_writes_current_pages(c))
         refused_pages_add(c->frontend, c->u.change.ino, c->u.change.offset, c->u.change.size, error,
                           false);
     if (c->is_lock && c->u.lock.epoch) {
@@ -298,6 +304,24 @@ static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns,
     {
         call_disarm(c);
         answer_early(c, error);
+    }
+}
+
+void calls_fail_matching(struct call_lists *l, bool (*matches)(const struct call *c, const void *context),
+                         const void *context)
+{
+    struct call *claimed = NULL, *c, *after;
+    pthread_mutex_lock(&l->lock);
+    DL_FOREACH_SAFE(l->waiting, c, after)
+    {
+        if (matches(c, context) && call_claim_locked(c))
+            DL_APPEND(claimed, c);
+    }
+    pthread_mutex_unlock(&l->lock);
+    DL_FOREACH_SAFE(claimed, c, after)
+    {
+        call_disarm(c);
+        answer_early(c, EIO);
     }
 }
 

@@ -139,6 +139,8 @@ void call_unref(struct call *c);
 void call_complete(struct call *c, int error);
 /* Reply with the errno @error to a call that the node never got, and free it. */
 void call_discard(struct call *c, int error);
+/* @c is a writeback, and not that of a retired file, whose pages no later program uses. */
+bool call_writes_current_pages(const struct call *c);
 /* Hand the change of @c to the node. */
 void call_submit(struct call *c);
 
@@ -146,6 +148,9 @@ void call_submit(struct call *c);
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns);
 /* The same, only for changes, locks and syncs, and not for the writeback of mappings. */
 void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns);
+/* The same for each call that @matches accepts, which runs under the lock of @l. */
+void calls_fail_matching(struct call_lists *l, bool (*matches)(const struct call *c, const void *context),
+                         const void *context);
 /* Ends the wait of each read for which @is_due returns true, and passes it to @serve. */
 void calls_restart_reads(struct frontend *f, bool (*is_due)(const struct call *c, uint64_t now_ns),
                          uint64_t now_ns, void (*serve)(const struct read_op *op));

@@ -56,6 +56,7 @@ struct worker {
     struct fuse_buf buffer;
     struct asked asked;      /* of the request being served */
     diverted_fn *diverted;   /* serves that request; NULL: the ordinary operation does */
+    int refusal;             /* the errno of that request, if dispatch.c refuses it */
     uint32_t opcode;         /* of that request, while libfuse sees a different one */
     _Atomic uint32_t lending; /* odd while it reads and answers what may be lent */
     _Atomic uint64_t passes; /* how often it was about to read a request */
@@ -139,6 +140,16 @@ struct sqlite_state {
     uint64_t inherited_handle;    /* the last handle number of the previous daemons */
 };
 
+/* The latest names with a suffix of SQLite, by inode number (fs/fuse/locks/database_guard.h). */
+struct database_names {
+    pthread_mutex_t lock;
+    struct database_name {
+        _Atomic uint64_t ino;
+        uint64_t dir;
+        char name[FILE_NAME_MAX + 1];
+    } at[1021];
+};
+
 /* The waits for closes (fs/fuse/locks/frontend_closes.h). */
 struct closes {
     pthread_mutex_t lock;
@@ -214,6 +225,7 @@ struct frontend {
     struct locked *locked;
     struct lock_queue lock_queue;
     struct sqlite_state sqlite;
+    struct database_names database_names;
     struct closes closes;
     struct pid_locks pid_locks;
     struct fence_state fencing;

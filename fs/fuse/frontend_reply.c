@@ -150,10 +150,11 @@ void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
-    if (S_ISDIR(attr->mode))
-        entry.ino =
-            (is_alias ? inode_refs_new_alias : inode_refs_node)(f->config.inodes, attr->ino);
-    else if (is_alias)
+    if (!is_alias)
+        entry.ino = inode_refs_node(f->config.inodes, attr->ino);
+    else if (S_ISDIR(attr->mode))
+        entry.ino = inode_refs_new_alias(f->config.inodes, attr->ino);
+    else
         entry.ino |= NODE_TWIN;
     if (fuse_reply_entry(fuse, &entry) < 0)
         inode_refs_put(f->config.inodes, f->mount, entry.ino, 1);
@@ -301,6 +302,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
+    entry.ino = inode_refs_node(f->config.inodes, attr->ino);
     struct fuse_file_info file = open_file(fuse, attr, flags, opener);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
         close_file(f, attr->ino, file.fh, flags);

@@ -15,6 +15,9 @@ static size_t nodes_of(struct kernel_inodes *k, uint64_t ino, uint64_t nodes[NOD
     size_t count = inode_refs_nodes(k->refs, ino, nodes);
     if (atomic_load(&k->has_aliases))
         nodes[count++] = ino | NODE_TWIN;
+    /* A file can stay open under its retired IDs (fs/fuse/locks/lost_databases.h). */
+    for (uint64_t index = nodes[0] >> NODE_INO_BITS; index > 1 && count < NODES_MAX;)
+        nodes[count++] = ino | --index << NODE_INO_BITS;
     return count;
 }
 

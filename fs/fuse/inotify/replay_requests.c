@@ -256,7 +256,7 @@ static int serve_lookup(const struct diverted *d)
     if (S_ISDIR(d->step.type))
         return report(d, d->step.name);
     /* While the file counts as held, a removal after the read also invalidates the new dentry. */
-    int rc = inode_refs_get(f->config.inodes, f->mount, d->step.node);
+    int rc = inode_refs_get(f->config.inodes, f->mount, NODE_INO(d->step.node));
     if (rc < 0)
         return rc;
     rc = report(d, d->step.name);

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/lock_order.h"
+#include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/fuse/system/service.h"
@@ -169,6 +170,10 @@ static void submit_with_service(struct call *c)
 
 void fencing_submit(struct call *c)
 {
+    if (!c->is_lock && database_guard_refuses_change(c)) {
+        c->request.complete(&c->request, -EIO, NULL);
+        return;
+    }
     if (!atomic_load(&fencing_follow_membership(c->frontend)->is_any)) {
         call_submit(c);
         return;

@@ -16,13 +16,16 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/buffered.h"
+#include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/locks/host_memory.h"
 #include "fs/fuse/locks/lock_request.h"
 #include "fs/fuse/locks/lock_yield.h"
+#include "fs/fuse/locks/lost_databases.h"
 #include "fs/fuse/locks/refused_handles.h"
+#include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/sqlite/locks.h"
 #include "fs/store/read/lock_query.h"
 
@@ -140,11 +143,17 @@ static bool queue_call(struct call *c, uint64_t epoch)
 }
 
 /* Records that the lock of @c was granted in session @epoch, or was refused with the errno @error.
- * It is taken back if another host shares memory by that file. Returns the errno of the reply. */
+ * It is taken back if another host shares memory by that file, or if its owner has lost the database
+ * in the meantime. Returns the errno of the reply. */
 static int record_verdict(const struct call *c, int error, uint64_t epoch)
 {
     struct frontend *f = c->frontend;
     const struct fs_lock *l = &c->u.lock.as;
+    if (!error && !(l->flags & FS_LOCK_PROBE) && database_guard_refuses_lock(f, c->u.lock.ino, l)) {
+        locked_answer(f->locked, key_of(c), epoch);
+        order_lock(f, FS_UNLOCK, c->u.lock.ino, l, on_given_back);
+        return EIO;
+    }
     bool is_elsewhere =
         !error && c->u.lock.is_memorys &&
         host_memory_is_elsewhere(f->config.store, f->config.node_id, c->u.lock.ino, l->start);
@@ -298,7 +307,8 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     struct frontend *f = fuse_req_userdata(fuse);
     struct locked_fence fence = locked_look(f->locked, ino, lock->handle);
     stream_files_exclude(&f->stream_files, ino);
-    if (fence.is_lost && !fencing_has_releases(f)) { /* otherwise apply decides */
+    if ((fence.is_lost && !fencing_has_releases(f)) || /* otherwise apply decides */
+        database_guard_refuses_lock(f, ino, lock)) {
         fuse_reply_err(fuse, EIO);
         return;
     }
@@ -424,6 +434,18 @@ static struct call *new_unlock(struct frontend *f, enum fs_op op, uint64_t ino,
     return c;
 }
 
+static void unlock_record(struct frontend *f, uint64_t ino, const struct fs_lock *record)
+{
+    struct fs_lock lock = *record;
+    lock.flags &= FS_LOCK_REQUEST_BITS;
+    call_submit_unlock(new_unlock(f, FS_UNLOCK, ino, &lock));
+}
+
+void locks_follow_losses(struct frontend *f)
+{
+    lost_databases_follow(f, 0, unlock_record);
+}
+
 void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
 {
     const struct fs_lock lock = {.handle = handle, .id = latest_waiting_call(f)};
@@ -468,6 +490,8 @@ static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     lock.flags |= sleeps ? FS_LOCK_WAIT : FS_LOCK_TRY;
     if (range->l_type != F_UNLCK && lock_request_is_of_open_file(fuse, &lock))
         lock.flags |= FS_LOCK_OPEN_FILE;
+    if (range->l_type == F_UNLCK && sqlite_ends_main_locks(&lock))
+        locked_give_up(f->locked, ino, lock.owner);
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);
     else if (sqlite_locks_release(f, ino, &lock))
@@ -619,6 +643,7 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
         locked_break(f->locked, change->ino, change->nonce,
                      change->is_revoked ? FS_LOCK_REVOKED : 0);
+        lost_databases_follow(f, change->ino, unlock_record);
     } else {
         locked_lose(f->locked, change->nonce);
         ask_again(f, false);
@@ -658,6 +683,7 @@ void locks_on_installed(struct frontend *f)
         (void)store_locks(reader, note_broken, f);
         store_look_end(reader);
     }
+    locks_follow_losses(f);
     locked_lose(f->locked, last_ended(f));
     ask_again(f, false);
 }

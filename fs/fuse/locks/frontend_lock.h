@@ -18,6 +18,9 @@ void locks_confirm(struct frontend *f, uint64_t ino, uint64_t slot);
 void locks_on_change(struct frontend *f, const struct fs_change *change);
 /* Slots were skipped: ask again for all that is queued, under the old ids. */
 void locks_on_installed(struct frontend *f);
+/* Ends the instances of databases whose locks the store has as lost (fs/fuse/locks/lost_databases.h).
+ * After a takeover, call it before the first request. */
+void locks_follow_losses(struct frontend *f);
 /* Cancel waits for locks that a signal interrupted. A caller that lives on gets EINTR, or the lock
  * if that came first: the log decides. About ten times a second. */
 void locks_interrupt(struct frontend *f);

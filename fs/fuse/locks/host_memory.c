@@ -20,8 +20,7 @@ static const struct {
     {"-lock", "", LMDB_BYTE}, /* MDB_NOSUBDIR */
 };
 
-/* If @path is that of shared memory, turns it into the path of the log, which is no longer. */
-static bool to_log_path(char *path, uint64_t offset)
+bool host_memory_to_log_path(char *path, uint64_t offset)
 {
     for (size_t i = 0; i < ARRAY_COUNT(memories); i++) {
         size_t size = strlen(path), end = strlen(memories[i].name);
@@ -34,6 +33,21 @@ static bool to_log_path(char *path, uint64_t offset)
     return false;
 }
 
+bool host_memory_may_be_locked(const struct fs_lock *lock)
+{
+    return !(lock->flags & FS_LOCK_FLOCK) && lock->start == lock->end &&
+           (lock->start == SQLITE_OPEN_BYTE || lock->start == LMDB_BYTE);
+}
+
+/* The kernel also adds this mark when it has only dropped the cached name. */
+static void remove_deleted_mark(char *path)
+{
+    static const char mark[] = " (deleted)";
+    size_t size = strlen(path), mark_size = sizeof mark - 1;
+    if (size > mark_size && strcmp(path + size - mark_size, mark) == 0)
+        path[size - mark_size] = '\0';
+}
+
 /* /proc is tried first, because the store has to scan the directory for the name. */
 bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const struct fs_lock *lock,
                           uint64_t *log)
@@ -43,15 +57,15 @@ bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const s
     struct fs_attr attr;
     bool is_memory = lock->start == SQLITE_OPEN_BYTE; /* if the name is unknown; many lock byte 0 */
     *log = 0;
-    if ((lock->flags & (FS_LOCK_EXCLUSIVE | FS_LOCK_FLOCK | FS_LOCK_OPEN_FILE)) ||
-        lock->start != lock->end || (lock->start != SQLITE_OPEN_BYTE && lock->start != LMDB_BYTE))
+    if ((lock->flags & FS_LOCK_EXCLUSIVE) || !host_memory_may_be_locked(lock))
         return false;
     if (caller_locked_path(thread, path)) {
-        is_memory = to_log_path(path, lock->start);
+        remove_deleted_mark(path);
+        is_memory = host_memory_to_log_path(path, lock->start);
         *log = is_memory ? caller_open_ino(thread, path) : 0;
     } else if (look_begin(look) == 0) {
         if (store_name(look->both, ino, &dir, path) == 0)
-            is_memory = to_log_path(path, lock->start);
+            is_memory = host_memory_to_log_path(path, lock->start);
         if (is_memory && path[0] && path[1] &&
             store_lookup(look->both, dir, path + 1, strlen(path + 1), &attr) == 0)
             *log = attr.ino;

@@ -4,14 +4,15 @@
  * FILE-lock. Mapped pages reach other hosts late and overwrite whole pages, so two hosts that used
  * one such file would silently lose commits.
  *
- * The file therefore belongs to the first host that opens it. Each process holds a shared lock on
- * one particular byte while it maps the file. Other hosts get EAGAIN for that lock; SQLite then
- * reports a locked database and waits.
+ * The file therefore belongs to the first host that opens it. Each process holds a shared fcntl or
+ * OFD lock on one particular byte while it maps the file. Other hosts get EAGAIN for that lock;
+ * SQLite then reports a locked database and waits.
  *
  * SQLite writes FILE-wal, and LMDB its data file, without locking them. A host that has lost its
- * locks must stop these writes too, so they are bound to the lock on the shared memory. Where the
- * name comes from /proc, this covers only the first LMDB process of a host: later ones take the
- * lock before they open the data file. */
+ * locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. Below LEVEL_SEVENTH,
+ * they are bound to the lock on the shared memory instead. Where the name comes from /proc, that
+ * covers only the first LMDB process of a host: later ones take the lock before they open the data
+ * file. */
 #ifndef FS_FUSE_LOCKS_HOST_MEMORY_H
 #define FS_FUSE_LOCKS_HOST_MEMORY_H
 
@@ -22,6 +23,11 @@
 #include "fs/fuse/look.h"
 #include "fs/lock_table.h"
 
+/* @lock has the range that the users of shared memory lock. */
+bool host_memory_may_be_locked(const struct fs_lock *lock);
+/* If @path is that of shared memory whose users lock the byte @offset, turns it into the path of
+ * the file that they write, which is no longer. */
+bool host_memory_to_log_path(char *path, uint64_t offset);
 /* @lock on @ino is that of shared memory. Sets *@log to the file that @thread writes under the
  * lock, or to 0. */
 bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const struct fs_lock *lock,

@@ -92,7 +92,7 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (is_applied && holds_reply(c, outcome))
         return;
     bool is_awaited = call_claim(c);
-    if (!is_applied && is_awaited && c->fence.is_writeback)
+    if (!is_applied && is_awaited && call_writes_current_pages(c))
         note_refused_writeback(c, error, outcome);
     if (!is_applied || outcome->offset != c->u.change.offset)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);

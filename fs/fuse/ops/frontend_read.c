@@ -64,11 +64,13 @@ static void on_lookup(fuse_req_t fuse, fuse_ino_t parent, const char *name)
 static void on_forget(fuse_req_t fuse, fuse_ino_t node, uint64_t count)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    uint64_t ino = NODE_INO(node);
+    uint64_t ino = NODE_INO(node), last_handle = atomic_load(f->handles);
     if (inode_refs_put(f->config.inodes, f->mount, node, count) && !kernel_holds(&f->inodes, ino))
         inode_refs_deny(f->config.inodes, ino);
-    if (!inode_refs_holds(f->config.inodes, ino))
+    if (!inode_refs_holds(f->config.inodes, ino)) {
         pages_on_forget(f->caches.pages, ino);
+        locked_end_retirement(f->locked, ino, last_handle);
+    }
     fuse_reply_none(fuse);
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/locks/database_guard.h"
 #include "fs/store/read/claim_query.h"
 
 /* A reply that is being built. */
@@ -38,7 +39,7 @@ static int list_entry(void *context, const struct store_dirent *d)
 {
     struct listing *l = context;
     struct found *found = l->found;
-    const struct frontend *f = fuse_req_userdata(l->op->fuse);
+    struct frontend *f = fuse_req_userdata(l->op->fuse);
     struct fuse_entry_param entry = {.attr = {.st_ino = d->ino, .st_mode = d->mode}};
     struct fs_attr attr;
     if (l->op->plus && has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
@@ -48,6 +49,7 @@ static int list_entry(void *context, const struct store_dirent *d)
         entry = attr_to_entry(&attr, lifetime);
         if (lifetime.attributes_ns > 0)
             l->offers[found->offer_count++] = lifetime.offer;
+        database_guard_on_entry(f, l->op->ino, d->name, d->ino);
         l->children[found->set.child_count++] = d->ino;
     }
     return !listing_add(l->op, found, d->name, &entry, d->cookie);
@@ -81,7 +83,7 @@ static int reply_plus(struct frontend *f, fuse_req_t fuse, char *bytes, size_t s
         struct fuse_entry_out *out = &e->entry_out;
         if (out->nodeid != 0 && inode_refs_get(f->config.inodes, f->mount, out->nodeid) < 0)
             out->nodeid = 0;
-        if (S_ISDIR(out->attr.mode) && out->nodeid != 0)
+        if (out->nodeid != 0)
             out->nodeid = inode_refs_node(f->config.inodes, out->nodeid);
     }
     int rc = fuse_reply_buf(fuse, bytes, size);

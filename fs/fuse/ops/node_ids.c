@@ -9,6 +9,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/system/caller.h"
 
 /* After this time, a system call that looks the same is taken to be another one. */
@@ -112,6 +113,7 @@ void node_ids_reply(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     struct lookup last = {thread_of(op), op->ino, attr->ino, op->name_size, ""};
+    database_guard_on_entry(f, op->ino, op->name, attr->ino);
     bool is_moved = !found->needs_alias && is_displaced(op, attr);
     if (is_moved && !op->has_index && !op->is_stale) {
         /* The reply of a reader thread has no timeouts, that thread may wait for the caller's

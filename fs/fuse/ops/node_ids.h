@@ -23,7 +23,7 @@
  * sends FORGET for it and repeats the lookup.
  *
  * The real ID changes only if the kernel's inode has become unusable
- * (fs/fuse/cache/renamed_dirs.h).
+ * (fs/fuse/cache/renamed_dirs.h), or belongs to a lost database (fs/fuse/locks/lost_databases.h).
  *
  * All functions are thread-safe. */
 #ifndef FS_NODE_IDS_H

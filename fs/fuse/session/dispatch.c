@@ -9,6 +9,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/inotify/replay_requests.h"
+#include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/fuse/ops/node_ids.h"
 
@@ -29,6 +30,12 @@ static void refuse(fuse_req_t fuse, const struct fuse_in_header *in)
     fuse_reply_err(fuse, EIO);
 }
 
+static void refuse_old_instance(fuse_req_t fuse, const struct fuse_in_header *in)
+{
+    (void)in;
+    fuse_reply_err(fuse, worker_self()->refusal);
+}
+
 /* Translates the request of @w. Returns NULL if an ordinary operation serves it. */
 static diverted_fn *route(struct worker *w)
 {
@@ -36,7 +43,9 @@ static diverted_fn *route(struct worker *w)
     struct fuse_in_header *in = w->buffer.mem;
     bool is_snapshot = browse_intercept(in);
     bool keeps_node_ids = in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET;
+    w->refusal = 0;
     if (!is_snapshot && !keeps_node_ids) {
+        w->refusal = database_guard_check_request(f, in);
         if (in->nodeid)
             node_ids_on_request(f, (pid_t)in->pid, in->opcode, in->nodeid);
         translate_node_ids(in);
@@ -46,6 +55,8 @@ static diverted_fn *route(struct worker *w)
         return replay_serve; /* it has its own errors on a stopped mount */
     if (stopped_is(f) && !is_always_served(in->opcode))
         return refuse;
+    if (w->refusal)
+        return refuse_old_instance;
     if (is_snapshot)
         return browse_serve;
     return pseudo_intercept(in) ? pseudo_serve : NULL;

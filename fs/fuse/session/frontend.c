@@ -78,6 +78,7 @@ static void frontend_free(struct frontend *f)
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
     pthread_mutex_destroy(&f->lock_queue.lock);
+    pthread_mutex_destroy(&f->database_names.lock);
     pthread_mutex_destroy(&f->replay.lock);
     pthread_mutex_destroy(&f->pseudo.lock);
     pthread_mutex_destroy(&f->threads.lock);
@@ -198,11 +199,21 @@ static int worker_start(struct frontend *f, struct worker *w)
     return rc;
 }
 
+/* The notice of a sweep reaches only the node ID that equals the inode number. */
+static bool sweep_inode(void *context, uint64_t ino)
+{
+    struct frontend *f = context;
+    bool must_drop = sweep_must_drop(f, ino);
+    if (must_drop && inode_refs_node(f->config.inodes, ino) != ino)
+        kernel_drop_pages(&f->inodes, ino, 0, 0);
+    return must_drop;
+}
+
 static void *notify_main(void *context)
 {
     struct frontend *f = context;
     frontend_thread_leave_files(f);
-    notify_run(f->inodes.notify, f->session, sweep_must_drop, f);
+    notify_run(f->inodes.notify, f->session, sweep_inode, f);
     frontend_thread_ends(f);
     return NULL;
 }
@@ -250,6 +261,7 @@ static int resume(struct frontend *f)
     kcache_block_all(f->caches.names, f->config.vacated_ns ? f->config.vacated_ns : clock_now_ns());
     unlocks_hold(&f->calls); /* what was under way must not come after the lock that guarded it */
     atomic_store(&f->calls.has_heirs, true);
+    locks_follow_losses(f);
     return 0;
 }
 
@@ -285,6 +297,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->fencing.lock, NULL);
     lock_order_set(&f->fencing.lock, LOCK_FENCES);
     pthread_mutex_init(&f->lock_queue.lock, NULL);
+    pthread_mutex_init(&f->database_names.lock, NULL);
     pthread_mutex_init(&f->replay.lock, NULL);
     f->replay.wake_fd = -1;
     pthread_mutex_init(&f->pseudo.lock, NULL);

@@ -2,6 +2,25 @@
 
 #include <string.h>
 
+size_t sqlite_main_name_size(const char *name)
+{
+    const char *suffix = strrchr(name, '-');
+    bool has_suffix = suffix && (strcmp(suffix, SQLITE_SHM_SUFFIX) == 0 ||
+                                 strcmp(suffix, SQLITE_WAL_SUFFIX) == 0 ||
+                                 strcmp(suffix, SQLITE_JOURNAL_SUFFIX) == 0);
+    return has_suffix ? (size_t)(suffix - name) : 0;
+}
+
+bool sqlite_is_main_lock(const struct fs_lock *l)
+{
+    return l->start >= SQLITE_MAIN_LOCK_FIRST && l->end <= SQLITE_MAIN_LOCK_LAST;
+}
+
+bool sqlite_ends_main_locks(const struct fs_lock *unlock)
+{
+    return unlock->start <= SQLITE_MAIN_LOCK_FIRST && unlock->end >= SQLITE_MAIN_LOCK_LAST;
+}
+
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
 {
     static const char magic[] = "SQLite format 3";

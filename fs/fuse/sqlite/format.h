@@ -6,8 +6,20 @@
 
 #include "fs/lock_table.h"
 
-#define SQLITE_SHM_SUFFIX "-shm"
-#define SQLITE_WAL_SUFFIX "-wal"
+#define SQLITE_SHM_SUFFIX     "-shm"
+#define SQLITE_WAL_SUFFIX     "-wal"
+#define SQLITE_JOURNAL_SUFFIX "-journal"
+
+/* If @name has one of these suffixes, returns the size of what precedes it. Otherwise 0. */
+size_t sqlite_main_name_size(const char *name);
+
+/* The locked bytes of the main file. A writer has an exclusive lock on some of them. */
+enum { SQLITE_MAIN_LOCK_FIRST = 0x40000000, SQLITE_MAIN_LOCK_LAST = SQLITE_MAIN_LOCK_FIRST + 511 };
+
+/* The range of @l has no other bytes. */
+bool sqlite_is_main_lock(const struct fs_lock *l);
+/* After @unlock, its owner has none of them. */
+bool sqlite_ends_main_locks(const struct fs_lock *unlock);
 
 enum { SQLITE_PREFIX_SIZE = 18, SQLITE_PAGE_MIN = 512 };
 

@@ -347,6 +347,28 @@ void sqlite_frames_resume(struct frontend *f)
         submit(inherit(f, &f->sqlite.frames->all[i]));
 }
 
+static void cancel(struct frontend *f, struct call *send)
+{
+    if (!send)
+        return;
+    f->config.backend.cancel(f->config.backend.context, &send->request);
+    call_unref(send);
+}
+
+void sqlite_frames_discard(struct frontend *f, uint64_t wal)
+{
+    struct sqlite_frames *s = f->sqlite.frames;
+    pthread_mutex_lock(&s->lock);
+    struct transaction *t = find_locked(s, wal);
+    struct call *send = t ? t->send : NULL;
+    if (send)
+        atomic_fetch_add(&send->refs, 1);
+    if (t)
+        end_locked(f, t);
+    pthread_mutex_unlock(&s->lock);
+    cancel(f, send);
+}
+
 void sqlite_frames_stop(struct frontend *f)
 {
     struct sqlite_frames *s = f->sqlite.frames;
@@ -357,10 +379,7 @@ void sqlite_frames_stop(struct frontend *f)
         if (send)
             atomic_fetch_add(&send->refs, 1);
         pthread_mutex_unlock(&s->lock);
-        if (send) {
-            f->config.backend.cancel(f->config.backend.context, &send->request);
-            call_unref(send);
-        }
+        cancel(f, send);
     }
 }
 

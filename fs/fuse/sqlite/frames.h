@@ -29,6 +29,9 @@ void sqlite_frames_end(struct frontend *f, uint64_t shm, uint64_t owner, bool ma
 /* Discards the unsent frames of @handle. */
 void sqlite_frames_on_release(struct frontend *f, uint64_t ino, uint64_t handle);
 
+/* This host has lost the database of @wal. Ends its transaction, and cancels a send. */
+void sqlite_frames_discard(struct frontend *f, uint64_t wal);
+
 /* Must see every change @c before its @command is encoded. Returns true if it has taken @c. */
 bool sqlite_frames_collect(struct call *c, const struct fs_command *command);
 /* @c is an encoded change or an fsync, and has begun to wait. Returns true if it must follow

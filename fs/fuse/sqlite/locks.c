@@ -148,7 +148,9 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
     struct frontend *f = fuse_req_userdata(fuse);
     struct survey survey = {.frontend = f, .asked = lock};
     uint64_t admitted;
-    if (!sqlite_is_transaction_lock(lock) ||
+    /* The close that frees an OFD lock is reported late, and only a replicated request awaits it.
+     */
+    if (!sqlite_is_transaction_lock(lock) || (lock->flags & FS_LOCK_OPEN_FILE) ||
         !locked_is_settled(f->locked, locked_key_of(ino, lock)))
         return false;
     if (worker_self()->asked.is_repeat) {
@@ -229,9 +231,13 @@ static bool exchange_late(struct frontend *f, const struct fs_lock *lock, bool i
     return was_late;
 }
 
-static void note_test(struct frontend *f, const struct fs_lock *asked, const struct lock *found)
+/* The lock of a retired descriptor is about to end, and its index is in other pages. */
+static void note_test(struct frontend *f, uint64_t ino, const struct fs_lock *asked,
+                      const struct lock *found)
 {
-    bool is_late = found->node != f->config.node_id && (found->as.flags & FS_LOCK_ONE_HOST);
+    bool is_late = found->node == f->config.node_id
+                       ? locked_is_retired(f->locked, ino, found->as.handle)
+                       : found->as.flags & FS_LOCK_ONE_HOST;
     (void)exchange_late(f, asked, is_late, false);
 }
 
@@ -397,7 +403,7 @@ void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *a
                        struct lock *found)
 {
     if (asked->start == SQLITE_OPEN_BYTE)
-        note_test(f, asked, found);
+        note_test(f, ino, asked, found);
     struct local_locks other = locked_find_local(f->locked, ino, as_local(asked));
     struct lock l = {.node = f->config.node_id};
     while (take_range(&other, &l.as))

@@ -376,6 +376,8 @@ struct search {
     const char *path; /* NULL: any file with the inode number `ino`, at the position `offset` */
     uint64_t ino, offset;
     int access_mode;
+    const char *ended_name; /* if set, see caller_has_file_of_ended_mount() */
+    uint32_t device;
     bool has_ino; /* such a file was found at some position */
     bool has_flock; /* instead of a position, it must have an exclusive flock */
     struct ring_count *count; /* if set, nothing matches */
@@ -412,8 +414,38 @@ static bool is_ring_of_libuv(pid_t thread, unsigned long fd)
             link_begins_with(thread, fd + 5, "anon_inode:[eventfd]"));
 }
 
+static bool has_mount(pid_t thread, uint64_t id)
+{
+    char *mounts = read_whole(thread, "mountinfo"), *rest = mounts, *line;
+    bool has = !mounts;
+    while (!has && (line = strsep(&rest, "\n")))
+        has = strtoull(line, NULL, 10) == id;
+    free(mounts);
+    return has;
+}
+
+/* AT_STATX_DONT_SYNC sends no request to a FUSE mount. */
+static bool is_of_ended_mount(pid_t thread, unsigned long fd, const char *path,
+                              const struct search *s)
+{
+    char link[64];
+    struct statx file;
+    size_t size = strlen(s->ended_name);
+    const char *name = path[0] == '/' ? strrchr(path, '/') + 1 : "";
+    if (strncmp(name, s->ended_name, size) != 0 ||
+        (name[size] && strcmp(name + size, " (deleted)") != 0) ||
+        fdinfo_of(thread, fd, "\nino:") != s->ino)
+        return false;
+    snprintf(link, sizeof link, "/proc/%d/fd/%lu", (int)thread, fd);
+    return statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &file) == 0 && file.stx_dev_major == 0 &&
+           file.stx_dev_minor != s->device &&
+           !has_mount(thread, fdinfo_of(thread, fd, "\nmnt_id:"));
+}
+
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
 {
+    if (s->ended_name)
+        return is_of_ended_mount(thread, fd, path, s);
     if (s->count) {
         bool is_ring = strcmp(path, "anon_inode:[io_uring]") == 0;
         s->count->rings += is_ring;
@@ -462,6 +494,12 @@ uint64_t caller_open_ino(pid_t thread, const char *path)
 {
     long fd = find_descriptor(thread, INT_MAX, &(struct search){.path = path});
     return fd < 0 ? 0 : fdinfo_of(thread, (unsigned long)fd, "\nino:");
+}
+
+bool caller_has_file_of_ended_mount(pid_t thread, uint64_t ino, const char *name, uint32_t device)
+{
+    struct search s = {.ino = ino, .ended_name = name, .device = device};
+    return find_descriptor(thread, INT_MAX, &s) >= 0;
 }
 
 bool caller_has_flock(pid_t thread, uint64_t ino)

@@ -35,6 +35,10 @@ bool caller_appends(pid_t thread, const _Atomic bool *is_waiting);
 /* The inode number of what @thread has open by @path; 0: nothing, or nobody can tell (before Linux
  * 5.14). */
 uint64_t caller_open_ino(pid_t thread, const char *path);
+/* @thread has a descriptor of a file with the inode number @ino and the last component @name, on a
+ * mount that has been detached. The current mount, whose st_dev has the minor @device, never counts.
+ * False where nobody can tell. */
+bool caller_has_file_of_ended_mount(pid_t thread, uint64_t ino, const char *name, uint32_t device);
 /* @thread has a descriptor of @ino with an exclusive flock. */
 bool caller_has_flock(pid_t thread, uint64_t ino);
 /* It is known to have none. Both are false where nobody can tell. */

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "base/libc.h"
 #include "base/privileges.h"
@@ -73,6 +75,14 @@ bool process_has_thread(uint64_t process, pid_t thread)
 {
     pid_t own_pid;
     return read_pids(thread, &own_pid) == process_id(process);
+}
+
+/* The kernel finds the thread before it checks the permission, and signal 0 is never sent. */
+bool process_id_has_thread(pid_t pid, pid_t thread)
+{
+    if (pid <= 0 || thread <= 0)
+        return false;
+    return pid == thread || syscall(SYS_tgkill, pid, thread, 0) == 0 || errno != ESRCH;
 }
 
 /* Returns true if @matches accepts one of the numeric names in the directory @path. */

@@ -15,6 +15,8 @@ uint64_t process_with_pid(pid_t thread, pid_t own_pid);
 /* Returns the ID of @process in the daemon's PID namespace. */
 pid_t process_id(uint64_t process);
 bool process_has_thread(uint64_t process, pid_t thread);
+/* The same for the process with the ID @pid. It does not read /proc, and never waits. */
+bool process_id_has_thread(pid_t pid, pid_t thread);
 /* Returns false once all threads of @process have begun to exit, which is before its files are
  * closed. */
 bool process_is_running(uint64_t process);

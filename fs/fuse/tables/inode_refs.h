@@ -10,7 +10,8 @@
  * and the alias node IDs that the kernel holds (fs/fuse/ops/node_ids.h). A directory gets a new
  * node ID if the kernel wrongly marks it as removed; version 0.3.0 issued one at each move. That ID
  * stays in use, also after a takeover, until the kernel forgets the directory: changing it would
- * detach working directories and mounts.
+ * detach working directories and mounts. A file gets one in the same way when it is retired
+ * (fs/fuse/locks/lost_databases.h).
  *
  * An orphan that the kernel does not hold is gathered for an FS_FORGET one gather later: a lookup
  * may have found it in a snapshot from before and be about to give it to the kernel. */
@@ -78,7 +79,7 @@ void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent);
 struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino);
 /* The kernel has followed the first @count moves of @ino. */
 void inode_refs_placed(struct inode_refs *refs, uint64_t ino, uint32_t count);
-/* Changes the real node ID of the directory @ino, if the kernel holds it. */
+/* Changes the real node ID of @ino, if the kernel holds it. */
 void inode_refs_renumber(struct inode_refs *refs, uint64_t ino);
 /* The real node ID of @ino. */
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino);

@@ -12,8 +12,8 @@
 
 enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride spread */
 
-/* The owner in an entry inherited from version 0.3.0, by which all handles up to its own fail
- * because changes of the file were lost. The kernel never uses this number. */
+/* The owner in an entry by which all handles up to its own fail (locked_retire()). The kernel never
+ * uses this number. */
 #define EVERYBODY UINT64_MAX
 
 struct entry {
@@ -32,6 +32,8 @@ struct locked {
     struct entry *pid_locks;        /* linked by next_pid_lock */
     size_t next_taken;              /* the bucket at which locked_take() continues */
     _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
+    _Atomic uint32_t retired_count; /* of entries of EVERYBODY */
+    _Atomic bool has_notices;       /* an entry has had LOCK_RELIED_ON */
     uint64_t ended;                 /* the sessions up to this one have */
     _Atomic uint64_t revocations;   /* counts the calls of locked_break() */
     struct takeover_mount *kept;    /* NULL: nobody comes after this daemon */
@@ -81,6 +83,9 @@ static void link_entry(struct locked *l, struct entry *e)
     if (HANDLE_IS_PID_LOCK(e->is->handle))
         LL_PREPEND2(l->pid_locks, e, next_pid_lock);
     atomic_fetch_add(&l->count, 1);
+    atomic_fetch_add(&l->retired_count, e->is->owner == EVERYBODY);
+    if (e->is->notice == LOCK_RELIED_ON)
+        atomic_store(&l->has_notices, true);
 }
 
 static void remove_entry(struct locked *l, struct entry *e)
@@ -88,7 +93,9 @@ static void remove_entry(struct locked *l, struct entry *e)
     DL_DELETE(l->buckets[e->is->ino % BUCKETS], e);
     if (HANDLE_IS_PID_LOCK(e->is->handle))
         LL_DELETE2(l->pid_locks, e, next_pid_lock);
+    atomic_fetch_sub(&l->retired_count, e->is->owner == EVERYBODY);
     e->is->local = 0;
+    e->is->notice = LOCK_UNNOTICED;
     atomic_store(&e->is->ino, 0);
     atomic_store(&e->is->is_taken, false);
     free(e);
@@ -123,6 +130,7 @@ static struct entry *add_entry(struct locked *l, struct locked_key key)
     e->is->epoch = 0;
     e->is->local = 0;
     e->is->is_told = e->is->is_lost = false;
+    e->is->notice = LOCK_UNNOTICED;
     atomic_store(&e->is->ino, key.ino);
     link_entry(l, e);
     return e;
@@ -465,9 +473,120 @@ void locked_renew(struct locked *l, struct locked_key key, uint64_t revocations)
     LOCK_UNTIL_RETURN(l);
     for (struct entry *e = first_of(l, key.ino); e; e = next_of(e)) {
         bool is_own = e->is->handle == key.handle || (key.owner && e->is->owner == key.owner);
-        if (e->is->is_lost && is_own && e->lost_at <= revocations && e->is->epoch > l->ended)
+        if (e->is->is_lost && is_own && e->lost_at <= revocations && e->is->epoch > l->ended) {
             e->is->is_lost = false;
+            e->is->notice = LOCK_UNNOTICED;
+        }
     }
+}
+
+/* ---- lost databases ---- */
+
+static struct entry *find_retirement(struct locked *l, uint64_t ino)
+{
+    struct entry *e = first_of(l, ino);
+    while (e && e->is->owner != EVERYBODY)
+        e = next_of(e);
+    return e;
+}
+
+void locked_retire(struct locked *l, uint64_t ino, uint64_t last_handle)
+{
+    LOCK_UNTIL_RETURN(l);
+    struct entry *e = find_retirement(l, ino);
+    const struct locked_key key = {ino, EVERYBODY, last_handle};
+    if (!e)
+        e = add_entry(l, key);
+    if (!e) { /* there is no room for the next daemon */
+        e = calloc(1, sizeof *e);
+        ASSERT(e);
+        e->own = (struct takeover_lock){.ino = ino, .owner = EVERYBODY};
+        e->is = &e->own;
+        link_entry(l, e);
+    }
+    e->is->handle = last_handle;
+    e->is->is_told = e->is->is_lost = true;
+    e->is->epoch = 1; /* locked_restore() omits an entry without one */
+    for (e = first_of(l, ino); e; e = next_of(e))
+        e->is->local = 0;
+}
+
+bool locked_is_retired(struct locked *l, uint64_t ino, uint64_t handle)
+{
+    if (atomic_load(&l->retired_count) == 0)
+        return false;
+    LOCK_UNTIL_RETURN(l);
+    const struct entry *e = find_retirement(l, ino);
+    return e && HANDLE_NUMBER(handle) <= e->is->handle;
+}
+
+void locked_end_retirement(struct locked *l, uint64_t ino, uint64_t last_handle)
+{
+    if (atomic_load(&l->retired_count) == 0)
+        return;
+    LOCK_UNTIL_RETURN(l);
+    struct entry *e = find_retirement(l, ino);
+    if (e && e->is->handle <= last_handle)
+        remove_entry(l, e);
+}
+
+bool locked_awaits_notice(struct locked *l, struct locked_key key)
+{
+    LOCK_UNTIL_RETURN(l);
+    const struct entry *e = find_entry(l, key);
+    return e && !(e->is->is_lost && e->is->notice != LOCK_UNNOTICED);
+}
+
+void locked_notice(struct locked *l, struct locked_key key, uint32_t pid)
+{
+    LOCK_UNTIL_RETURN(l);
+    struct entry *e = find_entry(l, key);
+    if (!e)
+        return;
+    if (!e->is->is_lost)
+        e->lost_at = atomic_fetch_add(&l->revocations, 1) + 1;
+    atomic_store(&l->has_notices, true);
+    e->is->lost_pid = pid;
+    e->is->is_lost = true;
+    e->is->notice = LOCK_RELIED_ON;
+}
+
+static bool is_relied_on(const struct entry *e)
+{
+    return e->is->is_lost && e->is->notice == LOCK_RELIED_ON;
+}
+
+void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner)
+{
+    if (!atomic_load(&l->has_notices))
+        return;
+    LOCK_UNTIL_RETURN(l);
+    for (struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (e->is->owner == owner && is_relied_on(e))
+            e->is->notice = LOCK_GIVEN_UP;
+}
+
+bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock *lock)
+{
+    if (!atomic_load(&l->has_notices))
+        return false;
+    LOCK_UNTIL_RETURN(l);
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (e->is->owner == lock->owner && is_relied_on(e))
+            return true;
+    return false;
+}
+
+bool locked_has_lost_process(struct locked *l, uint64_t ino, bool (*has_thread)(pid_t, pid_t),
+                             pid_t thread)
+{
+    if (!atomic_load(&l->has_notices))
+        return false;
+    LOCK_UNTIL_RETURN(l);
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (is_relied_on(e) && has_thread((pid_t)e->is->lost_pid, thread))
+            return true;
+    return false;
 }
 
 /* ---- of a former daemon ---- */

@@ -9,6 +9,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "fs/fuse/tables/takeover_mount.h"
 
@@ -108,5 +109,24 @@ void locked_break(struct locked *l, uint64_t ino, uint64_t handle, uint32_t flag
  * was reported later can be that of the new lock. */
 void locked_renew(struct locked *l, struct locked_key key, uint64_t revocations);
 uint64_t locked_revocations(struct locked *l);
+
+/* ---- for fs/fuse/locks/lost_databases.h ---- */
+
+/* All handles of @ino up to the number @last_handle count as lost, and have no local locks. */
+void locked_retire(struct locked *l, uint64_t ino, uint64_t last_handle);
+/* That applies to @handle; with 0, to any handle of @ino. */
+bool locked_is_retired(struct locked *l, uint64_t ino, uint64_t handle);
+/* The handles of @ino up to the number @last_handle are closed. */
+void locked_end_retirement(struct locked *l, uint64_t ino, uint64_t last_handle);
+/* @key has an entry, for which locked_notice() was not called since it was last valid. */
+bool locked_awaits_notice(struct locked *l, struct locked_key key);
+/* The lock @key is lost. Its owner, in the process @pid, relies on it until locked_give_up(). */
+void locked_notice(struct locked *l, struct locked_key key, uint32_t pid);
+void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner);
+/* The owner of @lock relies on a lost lock of @ino. */
+bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock *lock);
+/* The process of @thread does. @has_thread must not wait. */
+bool locked_has_lost_process(struct locked *l, uint64_t ino, bool (*has_thread)(pid_t, pid_t),
+                             pid_t thread);
 
 #endif

@@ -189,7 +189,7 @@ void open_files_free(struct open_files *t)
 
 static struct open_key key_of(uint64_t node, uint64_t handle)
 {
-    return (struct open_key){node & ~NODE_TWIN, handle};
+    return (struct open_key){node & NODE_SNAPSHOT ? node & ~NODE_TWIN : NODE_INO(node), handle};
 }
 
 static enum open_use use_of(uint32_t flags)

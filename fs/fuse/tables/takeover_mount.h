@@ -26,10 +26,20 @@ enum {
     KEPT_NODES_MAX = 4096,
 };
 
+/* The state of a lost lock on SQLite's main file (fs/fuse/locks/lost_databases.h). */
+enum lock_notice {
+    LOCK_UNNOTICED,
+    LOCK_RELIED_ON, /* its owner has not unlocked it */
+    LOCK_GIVEN_UP,
+};
+
 /* An entry of fs/fuse/tables/locked.h. */
 struct takeover_lock {
     _Atomic bool is_taken;
-    _Atomic uint64_t ino; /* 0: the remaining fields are invalid */
+    /* These two are in the padding of version 1.0.0, and count only with `is_lost`. */
+    _Atomic uint8_t notice; /* enum lock_notice */
+    uint32_t lost_pid;      /* with LOCK_RELIED_ON */
+    _Atomic uint64_t ino;   /* 0: the remaining fields are invalid */
     uint64_t owner, handle;
     _Atomic uint64_t epoch;
     _Atomic bool is_told, is_lost;
@@ -42,7 +52,7 @@ static_assert(sizeof(struct takeover_lock) == 48, "the local locks are in the pa
  * would ignore that state, so they must not continue the mount. */
 #define TAKEOVER_HAS_SQLITE (UINT64_C(1) << 49)
 
-/* A directory that has got a new node ID (fs/fuse/tables/inode_refs.h). */
+/* An inode that has got a new node ID (fs/fuse/tables/inode_refs.h). */
 struct takeover_node {
     _Atomic uint64_t ino; /* 0: free */
     _Atomic uint64_t moves;

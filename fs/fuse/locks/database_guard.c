@@ -1,0 +1,181 @@
+#include "fs/fuse/locks/database_guard.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <linux/fuse.h>
+
+#include "base/log.h"
+#include "fs/fuse/frontend_translate.h"
+#include "fs/fuse/sqlite/format.h"
+#include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/process.h"
+#include "fs/store/read/lock_query.h"
+
+/* ---- lost locks ---- */
+
+bool database_guard_has_lost(struct frontend *f, uint64_t ino, pid_t thread)
+{
+    return locked_has_lost_process(f->locked, ino, process_id_has_thread, thread);
+}
+
+/* The connections of a process share its fcntl locks, so a descriptor can be used under a lock
+ * that was taken through another one. */
+bool database_guard_refuses_file(const struct call *c)
+{
+    struct frontend *f = c->frontend;
+    uint64_t ino = c->u.change.ino, handle = c->fence.handle;
+    if (handle == 0)
+        return false;
+    if (locked_is_retired(f->locked, ino, handle))
+        return true;
+    if (!database_guard_has_lost(f, ino, c->caller))
+        return false;
+    struct locked_fence own = locked_look(f->locked, ino, handle);
+    return own.is_lost || !own.is_locked;
+}
+
+bool database_guard_refuses_lock(struct frontend *f, uint64_t ino, const struct fs_lock *lock)
+{
+    return locked_is_retired(f->locked, ino, lock->handle) ||
+           (sqlite_is_main_lock(lock) && locked_relies_on_lost(f->locked, ino, lock));
+}
+
+/* ---- calls by path ---- */
+
+/* The locks that a process holds on a main file. */
+struct holding {
+    struct frontend *frontend;
+    pid_t thread;
+    bool has_any, has_exclusive;
+};
+
+static void add_if_held(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    struct holding *h = context;
+    if (!is_held || l->node != h->frontend->config.node_id || (l->as.flags & FS_LOCK_BROKEN) ||
+        !sqlite_is_main_lock(&l->as) || h->has_exclusive ||
+        !process_id_has_thread((pid_t)l->as.pid, h->thread) ||
+        locked_look(h->frontend->locked, ino, l->as.handle).is_lost)
+        return;
+    h->has_any = true;
+    h->has_exclusive = l->as.flags & FS_LOCK_EXCLUSIVE;
+}
+
+/* Returns the inode of the main file @name in @dir, or 0. Fills in @h. */
+static uint64_t examine_main_file(uint64_t dir, const char *name, struct holding *h)
+{
+    struct look *look = &worker_self()->look;
+    struct fs_attr attr;
+    if (look_begin(look) < 0)
+        return 0;
+    bool exists = store_lookup(look->both, dir, name, strlen(name), &attr) == 0;
+    if (exists)
+        (void)store_file_locks(look->both, attr.ino, add_if_held, h);
+    look_end(look);
+    return exists ? attr.ino : 0;
+}
+
+/* A process can have an old and a new connection, whose calls look alike. The new one must be able
+ * to open FILE-wal and FILE-shm, but need not remove them. An old connection of an earlier mount
+ * can stay open forever, so the new one may use the journal then. */
+static bool refuses_name(struct frontend *f, pid_t thread, uint64_t dir, const char *name,
+                         bool removes)
+{
+    char main_name[FILE_NAME_MAX + 1];
+    struct holding h = {.frontend = f, .thread = thread};
+    size_t size = sqlite_main_name_size(name);
+    if (size == 0 || thread == 0)
+        return false;
+    bool is_journal = strcmp(name + size, SQLITE_JOURNAL_SUFFIX) == 0;
+    snprintf(main_name, sizeof main_name, "%.*s", (int)size, name);
+    uint64_t ino = examine_main_file(dir, main_name, &h);
+    if (ino == 0 || (!is_journal && !removes && h.has_any))
+        return false;
+    bool refuses = database_guard_has_lost(f, ino, thread) ||
+                   (!(is_journal && h.has_exclusive) &&
+                    caller_has_file_of_ended_mount(thread, ino, main_name, f->device_minor));
+    if (refuses)
+        log_event(LOG_INFO, "event=old_instance_refused ino=%lu thread=%d", ino, (int)thread);
+    return refuses;
+}
+
+bool database_guard_refuses_change(const struct call *c)
+{
+    if (c->op != FS_CREATE && c->op != FS_UNLINK)
+        return database_guard_refuses_file(c);
+    return refuses_name(c->frontend, c->caller, c->u.change.parent, c->name, c->op == FS_UNLINK);
+}
+
+/* An OPEN has no name, but follows a reply with the name within that reply's timeout. */
+void database_guard_on_entry(struct frontend *f, uint64_t dir, const char *name, uint64_t ino)
+{
+    struct database_names *names = &f->database_names;
+    if (sqlite_main_name_size(name) == 0)
+        return;
+    LOCK_UNTIL_RETURN(names);
+    struct database_name *entry = &names->at[ino % ARRAY_COUNT(names->at)];
+    entry->dir = dir;
+    snprintf(entry->name, sizeof entry->name, "%s", name);
+    atomic_store(&entry->ino, ino);
+}
+
+static bool refuses_open(struct frontend *f, pid_t thread, uint64_t ino)
+{
+    struct database_names *names = &f->database_names;
+    const struct database_name *entry = &names->at[ino % ARRAY_COUNT(names->at)];
+    char name[sizeof entry->name];
+    if (atomic_load(&entry->ino) != ino)
+        return false;
+    pthread_mutex_lock(&names->lock);
+    uint64_t dir = atomic_load(&entry->ino) == ino ? entry->dir : 0;
+    memcpy(name, entry->name, sizeof name);
+    pthread_mutex_unlock(&names->lock);
+    return dir && refuses_name(f, thread, dir, name, false);
+}
+
+/* ---- retired node IDs ---- */
+
+static bool is_retired(struct frontend *f, uint64_t node)
+{
+    return !(node & NODE_TWIN) && locked_is_retired(f->locked, NODE_INO(node), 0) &&
+           node != inode_refs_node(f->config.inodes, NODE_INO(node));
+}
+
+/* After ESTALE, the kernel looks a cached name up again, and gets the new node ID. */
+static int error_of_retired(const struct fuse_in_header *in)
+{
+    const void *body = in + 1;
+    switch (in->opcode) {
+    case FUSE_OPEN:
+        return ESTALE;
+    case FUSE_GETATTR:
+    case OPCODE_STATX:
+        return ((const struct fuse_getattr_in *)body)->getattr_flags & FUSE_GETATTR_FH ? EIO
+                                                                                       : ESTALE;
+    case FUSE_SETATTR:
+        return ((const struct fuse_setattr_in *)body)->valid & FATTR_FH ? EIO : ESTALE;
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return ((const struct fuse_lk_in *)body)->lk.type == F_UNLCK ? 0 : EIO;
+    case FUSE_READ:
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE:
+    case FUSE_COPY_FILE_RANGE:
+    case OPCODE_COPY_FILE_RANGE_64:
+        return EIO;
+    default:
+        return 0;
+    }
+}
+
+int database_guard_check_request(struct frontend *f, struct fuse_in_header *in)
+{
+    if (is_retired(f, *translate_other_node(in)))
+        return error_of_retired(in);
+    const struct fuse_open_in *open = (const void *)(in + 1);
+    bool opens_to_write = in->opcode == FUSE_OPEN && (open->flags & O_ACCMODE) != O_RDONLY;
+    return opens_to_write && refuses_open(f, (pid_t)in->pid, NODE_INO(in->nodeid)) ? EIO : 0;
+}
