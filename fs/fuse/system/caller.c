@@ -366,6 +366,8 @@ bool caller_ids_may_be_mapped(pid_t thread, uint32_t device)
     return is_mapped || !has_used || !has_device;
 }
 
+#define RING_PATH "anon_inode:[io_uring]"
+
 struct ring_count {
     unsigned rings, epolls;
     bool has_libuv;
@@ -447,7 +449,7 @@ static bool matches(pid_t thread, unsigned long fd, const char *path, struct sea
     if (s->ended_name)
         return is_of_ended_mount(thread, fd, path, s);
     if (s->count) {
-        bool is_ring = strcmp(path, "anon_inode:[io_uring]") == 0;
+        bool is_ring = strcmp(path, RING_PATH) == 0;
         s->count->rings += is_ring;
         s->count->epolls += strcmp(path, "anon_inode:[eventpoll]") == 0;
         s->count->has_libuv = s->count->has_libuv || (is_ring && is_ring_of_libuv(thread, fd));
@@ -517,10 +519,12 @@ bool caller_lacks_flock(pid_t thread, uint64_t ino)
  * instance. A scan can miss that of a loop which is just beginning, so it is repeated. */
 bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
 {
+    if (rings == RINGS_ALL)
+        return find_descriptor(thread, INT_MAX, &(struct search){.path = RING_PATH}) >= 0;
     for (int scans = 0; scans < 3; scans++) {
         struct ring_count count = {0};
         (void)find_descriptor(thread, 256, &(struct search){.count = &count});
-        if (rings == RINGS_ALL || !count.has_libuv)
+        if (!count.has_libuv)
             return count.rings > 0;
         if (count.rings <= count.epolls)
             return false;

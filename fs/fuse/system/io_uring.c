@@ -41,7 +41,7 @@ void uring_guard_deinit(struct uring_guard *g)
 
 bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns)
 {
-    /* With O_DIRECT, uring_check() would not expose a ring that was mistaken for libuv's. */
+    /* With O_DIRECT, uring_check() would not expose a ring that the search has missed. */
     enum caller_rings rings = flags & O_DIRECT ? RINGS_ALL : RINGS_FOR_FILES;
     _Atomic uint64_t *entry = &g->threads[(uint32_t)thread % URING_THREADS];
     uint64_t key = now_ns / NS_PER_S << 34 | (uint64_t)(uint32_t)thread << 2 | rings << 1;

@@ -2,7 +2,7 @@
 
 The running kernel may lack that fault, so these tests imitate it. The daemon's probe is made to report it, and the tests
 themselves repeat the offsets that a faulty kernel would repeat."""
-import ctypes, errno, os, resource, select, struct
+import ctypes, errno, fcntl, os, resource, select, struct
 
 from files import errno_of, read, write
 from harness import check, skip, test
@@ -198,6 +198,18 @@ def the_threads_of_io_uring_are_recognized_without_their_system_call(c):
     start(c, no_attach=1)
     become_large()
     check_rings(c, (Worker, Polling))
+
+
+@test(nodes=1, up=False)
+def a_large_process_gets_a_cached_descriptor_for_o_direct(c):
+    """Such a write is never refused, and the fault does not affect a cached descriptor."""
+    start(c)
+    write(c.mnt(1, "file"), LOG)
+    become_large()
+    Inline()
+    fd = os.open(c.mnt(1, "file"), os.O_RDWR | os.O_DIRECT)
+    fcntl.fcntl(fd, fcntl.F_SETFL, 0)
+    check(os.read(fd, len(LOG)) == LOG and cached_pages(fd) > 0, "the descriptor is direct")
 
 
 @test(nodes=1, up=False)
