@@ -150,12 +150,6 @@ void call_unref(struct call *c)
     frontend_unref(f);
 }
 
-bool call_writes_current_pages(const struct call *c)
-{
-    return c->fence.is_writeback &&
-           !locked_is_retired(c->frontend->locked, c->u.change.ino, c->fence.handle);
-}
-
 /* ---- lists ---- */
 
 static void list_remove_locked(struct call *c)
@@ -211,14 +205,21 @@ bool call_claim(struct call *c)
     return true;
 }
 
+void call_note_refusal(const struct call *c, int error, bool is_fenced)
+{
+    if (c->fence.is_writeback)
+        refused_pages_add(c->frontend,
+                          (struct refused_writeback){c->u.change.ino, c->fence.handle,
+                                                     c->u.change.offset, c->u.change.size, error,
+                                                     is_fenced});
+}
+
 /* Claimed, and out of the list. Taken back before the answer: what its caller then does anew must
  * not meet it. An unlock is not taken back; a lock that is queued the node has ended already. */
 static void answer_early(struct call *c, int error)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
-    if (call_writes_current_pages(c))
-        refused_pages_add(c->frontend, c->u.change.ino, c->u.change.offset, c->u.change.size, error,
-                          false);
+    call_note_refusal(c, error, false);
     if (c->is_lock && c->u.lock.epoch) {
         c->u.lock.abandoned(c, c->u.lock.epoch);
     } else if (!c->is_certain) {

@@ -139,8 +139,9 @@ void call_unref(struct call *c);
 void call_complete(struct call *c, int error);
 /* Reply with the errno @error to a call that the node never got, and free it. */
 void call_discard(struct call *c, int error);
-/* @c is a writeback, and not that of a retired file, whose pages no later program uses. */
-bool call_writes_current_pages(const struct call *c);
+/* @c is about to fail with the errno @error. If it is a writeback, its pages are lost
+ * (fs/fuse/refused_pages.h). */
+void call_note_refusal(const struct call *c, int error, bool is_fenced);
 /* Hand the change of @c to the node. */
 void call_submit(struct call *c);
 

@@ -218,7 +218,7 @@ static unsigned facts_of_file(struct frontend *f, const struct fs_attr *attr)
     enum mark_kind mark = mark_kind_at(attr->mark, MAX(store_ns, wall_ns));
     return (attr->size == 0 ? FILE_IS_EMPTY : 0) | (mark == MARK_LOG ? FILE_IS_LOG : 0) |
            (mark == MARK_SHRUNK ? FILE_HAS_SHRUNK : 0) |
-           (refused_pages_block_cache(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0) |
+           (refused_pages_exist(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0) |
            facts_of_table(f->caches.shrunk, attr->ino);
 }
 

@@ -5,37 +5,55 @@
 #include "base/log.h"
 #include "fs/fuse/frontend_reply.h"
 
-void refused_pages_add(struct frontend *f, uint64_t ino, uint64_t offset, uint64_t size, int error,
-                       bool is_fenced)
+static bool holds_lock(struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    const struct page_loss loss = {.from = offset,
-                                   .to = offset + size,
-                                   .last_handle = atomic_load(f->handles),
-                                   .is_fenced = is_fenced};
-    /* After the end of a mount, the table may belong to the next one. */
-    if (!atomic_load(&f->stopping) && lost_pages_add(&f->lost_pages, ino, loss))
-        log_event(LOG_WARN, "event=writeback_refused ino=%lu error=%d", ino, error);
+    struct locked_fence locks = locked_look(f->locked, ino, handle);
+    return locks.is_locked && !locks.is_lost;
 }
 
-static bool may_have_modified(const struct page_loss *loss, uint64_t handle)
+/* A refusal can arrive just before the news that its lock was revoked. */
+static bool find_loss(struct frontend *f, uint64_t ino, struct page_loss *loss)
 {
-    return handle_is_writable(handle) && HANDLE_NUMBER(handle) <= loss->last_handle;
+    if (!lost_pages_find(&f->lost_pages, ino, loss))
+        return false;
+    bool has_ended = loss->locked_handle && !holds_lock(f, ino, loss->locked_handle);
+    if (has_ended)
+        lost_pages_forget(&f->lost_pages, ino);
+    return !has_ended;
+}
+
+/* A fence discards the stores of a program that has a successor, and the successor must be able to
+ * read the pages. But a program that still holds its lock on the file has no successor. */
+void refused_pages_add(struct frontend *f, struct refused_writeback refused)
+{
+    if (refused.is_fenced && !holds_lock(f, refused.ino, refused.handle))
+        return;
+    if (locked_is_retired(f->locked, refused.ino, refused.handle)) /* no program uses its pages */
+        return;
+    if (atomic_load(&f->stopping)) /* the table may belong to the next mount */
+        return;
+    const struct page_loss loss = {.from = refused.offset,
+                                   .to = refused.offset + refused.size,
+                                   .last_handle = atomic_load(f->handles),
+                                   .locked_handle = refused.is_fenced ? refused.handle : 0};
+    if (!refused_pages_exist(f, refused.ino))
+        log_event(LOG_WARN, "event=writeback_refused ino=%lu error=%d", refused.ino, refused.error);
+    lost_pages_add(&f->lost_pages, refused.ino, loss);
 }
 
 bool refused_pages_fail_read(struct frontend *f, uint64_t ino, uint64_t handle, bool is_direct,
                              uint64_t offset, uint64_t size)
 {
     struct page_loss loss;
-    if (!lost_pages_find(&f->lost_pages, ino, &loss) || offset >= loss.to ||
-        offset + size <= loss.from)
+    if (!find_loss(f, ino, &loss) || offset >= loss.to || offset + size <= loss.from)
         return false;
-    return may_have_modified(&loss, handle) || !(is_direct || loss.is_fenced);
+    return !is_direct || (handle_is_writable(handle) && HANDLE_NUMBER(handle) <= loss.last_handle);
 }
 
-bool refused_pages_block_cache(struct frontend *f, uint64_t ino)
+bool refused_pages_exist(struct frontend *f, uint64_t ino)
 {
     struct page_loss loss;
-    return lost_pages_find(&f->lost_pages, ino, &loss) && !loss.is_fenced;
+    return find_loss(f, ino, &loss);
 }
 
 /* A later program knows only the stored version of the page in which the file now ends. SQLite
@@ -43,7 +61,7 @@ bool refused_pages_block_cache(struct frontend *f, uint64_t ino)
 void refused_pages_on_truncate(struct frontend *f, uint64_t ino, uint64_t handle, uint64_t size)
 {
     struct page_loss loss;
-    if (!lost_pages_find(&f->lost_pages, ino, &loss))
+    if (!find_loss(f, ino, &loss))
         return;
     bool is_later = HANDLE_NUMBER(handle) > loss.last_handle;
     uint64_t rest = is_later ? size % (uint64_t)sysconf(_SC_PAGESIZE) : 0;
@@ -52,7 +70,6 @@ void refused_pages_on_truncate(struct frontend *f, uint64_t ino, uint64_t handle
 
 void refused_pages_on_release(struct frontend *f, uint64_t ino)
 {
-    struct page_loss loss;
-    if (lost_pages_find(&f->lost_pages, ino, &loss) && !open_files_may_map(f->open_files, ino))
+    if (refused_pages_exist(f, ino) && !open_files_may_map(f->open_files, ino))
         lost_pages_forget(&f->lost_pages, ino);
 }

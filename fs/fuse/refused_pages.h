@@ -5,15 +5,18 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-/* The writeback of @size bytes at @offset is about to fail with the errno @error. @is_fenced is as
- * in struct page_loss. */
-void refused_pages_add(struct frontend *f, uint64_t ino, uint64_t offset, uint64_t size, int error,
-                       bool is_fenced);
+struct refused_writeback {
+    uint64_t ino, handle, offset, size;
+    int error;      /* an errno */
+    bool is_fenced; /* by a fence or an exclusive quota */
+};
+
+/* Call this before the error is sent. */
+void refused_pages_add(struct frontend *f, struct refused_writeback refused);
 /* Whether a READ through @handle must fail. @is_direct: it does not fill pages. */
 bool refused_pages_fail_read(struct frontend *f, uint64_t ino, uint64_t handle, bool is_direct,
                              uint64_t offset, uint64_t size);
-/* Whether some reads that fill the pages of @ino fail, whatever their descriptor. */
-bool refused_pages_block_cache(struct frontend *f, uint64_t ino);
+bool refused_pages_exist(struct frontend *f, uint64_t ino);
 /* This host has set the size of @ino through @handle, or by its path if that is 0. */
 void refused_pages_on_truncate(struct frontend *f, uint64_t ino, uint64_t handle, uint64_t size);
 /* A descriptor of @ino has been closed. */

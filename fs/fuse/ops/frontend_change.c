@@ -74,14 +74,6 @@ static void drop_written_pages(struct frontend *f, enum change_pages pages, uint
         drop_soon(f, &(struct fs_change){.ino = ino, .slot = UINT64_MAX});
 }
 
-/* Apply refuses a change with EIO or EROFS if its author has lost the right to write. */
-static void note_refused_writeback(const struct call *c, int error, const struct fs_outcome *outcome)
-{
-    bool is_fenced = error == 0 && (outcome->error == EIO || outcome->error == EROFS);
-    refused_pages_add(c->frontend, c->u.change.ino, c->u.change.offset, c->u.change.size,
-                      error ? EIO : outcome->error, is_fenced);
-}
-
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
@@ -92,8 +84,9 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (is_applied && holds_reply(c, outcome))
         return;
     bool is_awaited = call_claim(c);
-    if (!is_applied && is_awaited && call_writes_current_pages(c))
-        note_refused_writeback(c, error, outcome);
+    if (!is_applied && is_awaited)
+        call_note_refusal(c, error ? EIO : outcome->error,
+                          error == 0 && (outcome->error == EIO || outcome->error == EROFS));
     if (!is_applied || outcome->offset != c->u.change.offset)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
     if (error == 0 && request->was_ahead && !is_awaited) {
@@ -156,12 +149,13 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
 }
 
 /* @command is about to fail with @error without reaching the node. */
-static void note_refusal(struct frontend *f, const struct fs_command *command, int error,
-                         bool is_fenced)
+static void note_refusal(struct frontend *f, const struct fs_command *command, uint64_t handle,
+                         int error, bool is_fenced)
 {
     enum change_pages pages = pages_changed_by(command);
     if (pages == CHANGE_WRITES_BACK)
-        refused_pages_add(f, command->ino, command->offset, command->size, error, is_fenced);
+        refused_pages_add(f, (struct refused_writeback){command->ino, handle, command->offset,
+                                                        command->size, error, is_fenced});
     drop_written_pages(f, pages, command->ino);
 }
 
@@ -242,12 +236,12 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     uint64_t epoch = 0, handle = command->through;
     if (could_execute_twice(f) ||
         (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle)))) {
-        note_refusal(f, command, EIO, true);
+        note_refusal(f, command, handle, EIO, true);
         fuse_reply_err(fuse, EIO);
         return;
     }
     if (worker_refuses_change()) {
-        note_refusal(f, command, EROFS, false);
+        note_refusal(f, command, handle, EROFS, false);
         fuse_reply_err(fuse, EROFS);
         return;
     }
@@ -288,7 +282,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
     refused = pid_files_admit(c, command);
     if (refused) {
-        note_refusal(f, command, refused, true);
+        note_refusal(f, command, handle, refused, true);
         call_discard(c, refused);
         return;
     }
@@ -300,7 +294,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         append_prepare(c, command);
     mark_if_unstable(f, command);
     if (request_encode(&c->request, command) < 0) {
-        note_refusal(f, command, ENOMEM, false);
+        note_refusal(f, command, handle, ENOMEM, false);
         call_discard(c, ENOMEM);
         return;
     }

@@ -32,17 +32,18 @@ static struct lost_file *find(struct lost_pages_memory *m, uint64_t ino)
     return NULL;
 }
 
-bool lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
+void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
 {
     LOCK_UNTIL_RETURN(t);
     struct lost_pages_memory *m = t->memory;
     struct lost_file *file = find(m, ino);
     if (file) {
-        file->loss = (struct page_loss){.from = MIN(loss.from, file->loss.from),
-                                        .to = MAX(loss.to, file->loss.to),
-                                        .last_handle = loss.last_handle,
-                                        .is_fenced = loss.is_fenced && file->loss.is_fenced};
-        return false;
+        file->loss =
+            (struct page_loss){.from = MIN(loss.from, file->loss.from),
+                               .to = MAX(loss.to, file->loss.to),
+                               .last_handle = loss.last_handle,
+                               .locked_handle = file->loss.locked_handle ? loss.locked_handle : 0};
+        return;
     }
     file = find(m, 0);
     bool extends = !file;
@@ -53,7 +54,6 @@ bool lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
     file->loss = loss;
     file->ino = ino;
     m->end += extends;
-    return true;
 }
 
 bool lost_pages_find(struct lost_pages *t, uint64_t ino, struct page_loss *loss)

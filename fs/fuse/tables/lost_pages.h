@@ -15,11 +15,9 @@
 #include "fs/fuse/tables/open_files.h"
 
 struct page_loss {
-    uint64_t from, to;    /* the bytes from the first lost page to the last */
-    uint64_t last_handle; /* the number of the newest descriptor at the time of the loss */
-    /* The programs had lost the right to write the file. Their successor must not wait for them, so
-     * only their own descriptors fail. */
-    bool is_fenced;
+    uint64_t from, to;      /* the bytes from the first lost page to the last */
+    uint64_t last_handle;   /* the number of the newest descriptor at the time of the loss */
+    uint64_t locked_handle; /* unless it is 0, the loss ends with this descriptor's locks */
 };
 
 /* The part of the takeover state. Each entry belongs to an open file, and only the pages below
@@ -42,8 +40,8 @@ struct lost_pages {
 int lost_pages_init(struct lost_pages *t, struct lost_pages_memory *memory, bool resumes);
 void lost_pages_deinit(struct lost_pages *t);
 
-/* Call this before the error is sent. Returns true if @ino had no lost pages before. */
-bool lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss);
+/* Extends an earlier loss of @ino. */
+void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss);
 /* Returns false if @ino has no lost pages. */
 bool lost_pages_find(struct lost_pages *t, uint64_t ino, struct page_loss *loss);
 /* The bytes of @ino from @offset on are not lost any more. */

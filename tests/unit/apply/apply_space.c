@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <linux/falloc.h>
 #include <linux/fs.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -244,4 +245,25 @@ Test(apply_space, the_capacity_is_in_the_digest_and_outlives_a_restart)
     cr_expect_eq(usage.space, space());
     op_set_capacity(&f, 0);
     cr_expect_eq(do_create().error, 0, "no bound");
+}
+
+Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64th)
+{
+    enum { CAPACITY = 64 * 4 * CHUNK_SIZE };
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    store_fixture_raise(&f, LEVEL_MAPPING_RESERVE - 1);
+    cr_assert_eq(op_set_capacity(&f, CAPACITY).error, 0);
+    uint64_t end = SIZE;
+    while (op_write(&f, file, end, data, CHUNK_SIZE, 0).error == 0)
+        end += CHUNK_SIZE;
+    cr_assert_eq(op_truncate(&f, file, UINT64_C(2) * CAPACITY).error, 0);
+    cr_expect_eq(op_write(&f, file, end, data, CHUNK_SIZE, FS_WRITE_MAPPED).error, ENOSPC);
+
+    store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}); /* off */
+    store_fixture_raise(&f, LEVEL_MAPPING_RESERVE);
+    cr_expect_eq(op_write(&f, file, end, data, CHUNK_SIZE, 0).error, ENOSPC);
+    while (op_write(&f, file, end, data, CHUNK_SIZE, FS_WRITE_MAPPED).error == 0)
+        end += CHUNK_SIZE;
+    cr_expect_leq(space(), CAPACITY + CAPACITY / 64);
+    cr_expect_gt(space() + space_of_chunk(CHUNK_SIZE), CAPACITY + CAPACITY / 64);
 }

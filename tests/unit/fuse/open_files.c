@@ -85,3 +85,14 @@ Test(open_files, resent_requests_count_once)
     cr_expect_not(open_files_have(table, INO, USE_WRITE));
     cr_expect_eq(memory.end, 3);
 }
+
+Test(open_files, a_write_only_descriptor_cannot_be_mapped_unless_its_mode_is_unknown)
+{
+    create(2);
+    reply((struct fuse_out_header){.unique = 2}, 10);
+    cr_expect_not(open_files_may_map(table, INO));
+    take_over();
+    cr_expect(open_files_may_map(table, INO));
+    release(10);
+    cr_expect_not(open_files_may_map(table, INO));
+}
