@@ -11,6 +11,7 @@
 #include "base/text/complain.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
+#include "cli/inspect/lock_owners.h"
 #include "rpc/render/render.h"
 
 static const char usage[] =
@@ -24,6 +25,7 @@ static int break_locks(const char *state_dir, uint64_t ino)
 {
     struct admin_response response;
     struct buffer params = {0};
+    lock_owners_await(state_dir, ino);
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
     int rc = asking_call(state_dir, "lock_break", &params, &response);

@@ -116,6 +116,8 @@ static bool find_database(struct frontend *f, const struct own_lock *lost, struc
 
 static void retire(struct frontend *f, uint64_t ino)
 {
+    if (ino && !inode_refs_holds(f->config.inodes, ino) && kernel_holds(&f->inodes, ino))
+        (void)inode_refs_suppose(f->config.inodes, ino); /* see lost_databases_keep_inode() */
     if (!ino || !inode_refs_holds(f->config.inodes, ino))
         return;
     locked_retire(f->locked, ino, atomic_load(f->handles));
@@ -225,4 +227,20 @@ void lost_databases_follow(struct frontend *f, uint64_t ino, lost_unlock_fn *unl
         if (is_new_loss(f, &r.list[i]))
             follow_loss(f, &r.list[i], unlock);
     free(r.list);
+}
+
+bool lost_databases_keep_inode(struct frontend *f, uint64_t ino)
+{
+    return locked_is_retired(f->locked, ino, 0) &&
+           look_attr(&worker_self()->look, ino, NULL, 0).nlink > 0;
+}
+
+void lost_databases_on_orphaned(struct frontend *f, uint64_t ino)
+{
+    uint64_t last_handle = atomic_load(f->handles);
+    if (!locked_is_retired(f->locked, ino, 0) || kernel_holds(&f->inodes, ino))
+        return;
+    inode_refs_deny(f->config.inodes, ino);
+    if (!inode_refs_holds(f->config.inodes, ino))
+        locked_end_retirement(f->locked, ino, last_handle);
 }

@@ -18,4 +18,11 @@ typedef void lost_unlock_fn(struct frontend *f, uint64_t ino, const struct fs_lo
  * before any later grant is reported, and without an open read. */
 void lost_databases_follow(struct frontend *f, uint64_t ino, lost_unlock_fn *unlock);
 
+/* After a takeover, a FORGET can use up the count of a LOOKUP whose reply is still in flight, and a
+ * probe does not find that inode either. A retired file would then lose its node ID, and its users
+ * would get different pages. Returns true if @ino must therefore stay supposed. Worker threads. */
+bool lost_databases_keep_inode(struct frontend *f, uint64_t ino);
+/* @ino has lost its last name, so that no longer applies. */
+void lost_databases_on_orphaned(struct frontend *f, uint64_t ino);
+
 #endif

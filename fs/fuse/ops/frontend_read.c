@@ -12,6 +12,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/locks/lost_databases.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/refused_pages.h"
@@ -65,7 +66,8 @@ static void on_forget(fuse_req_t fuse, fuse_ino_t node, uint64_t count)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     uint64_t ino = NODE_INO(node), last_handle = atomic_load(f->handles);
-    if (inode_refs_put(f->config.inodes, f->mount, node, count) && !kernel_holds(&f->inodes, ino))
+    if (inode_refs_put(f->config.inodes, f->mount, node, count) &&
+        !lost_databases_keep_inode(f, ino) && !kernel_holds(&f->inodes, ino))
         inode_refs_deny(f->config.inodes, ino);
     if (!inode_refs_holds(f->config.inodes, ino)) {
         pages_on_forget(f->caches.pages, ino);

@@ -25,6 +25,7 @@
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/locks/host_memory.h"
 #include "fs/fuse/locks/lock_yield.h"
+#include "fs/fuse/locks/lost_databases.h"
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
@@ -532,6 +533,8 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
             drop_soon(f, change);
         return;
     case FS_ORPHANED:
+        lost_databases_on_orphaned(f, change->ino);
+        return;
     case FS_ADOPTED:
     case FS_DIGEST:
         return;

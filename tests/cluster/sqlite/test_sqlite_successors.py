@@ -1,9 +1,10 @@
 """One host at a time has a database, and an instance that has lost it changes nothing that its successor uses."""
-import contextlib, ctypes, errno, fcntl, mmap, os, shutil, signal
+import contextlib, ctypes, errno, fcntl, mmap, os, random, shutil, signal
 
-import outages, trees
+import outages, seeds, trees
 from file_changes import range_command
 from harness import PAXFS, check, run, test, wait_until
+from kernels import system
 from services import Exited, Services
 from sqlite_programs import IMPORT, MODES, Program, unchanged
 from sqlite_users import OPEN_BYTE
@@ -160,6 +161,14 @@ def a_broken_ofd_lock_protects_a_successor(c):
 
 
 @test()
+def a_broken_lock_protects_a_successor_before_linux_6_6(c):
+    """There, O_RDWR descriptors use the page cache."""
+    c.stop(HOME)
+    c.start(HOME, env=system(c, no_mmap=1, no_resend=1))
+    check_breaks(c, HOME, False)
+
+
+@test()
 def breaking_the_locks_of_one_file_ends_the_whole_instance(c):
     with Services() as services:
         for suffix in "", "-shm":
@@ -226,6 +235,27 @@ def a_broken_lock_stays_in_effect_across_restarts(c):
             outages.restart(c, HOME, number)
         for s in before + during:
             s.check()
+
+
+@test()
+def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
+    """After a restart, the daemon does not know how often the kernel has looked up each node ID of a file."""
+    outages.need_takeover()
+    choices, k = random.Random(seeds.current()), HOME
+    with Services() as services:
+        s = Succession(c, services, "exclusive", "idle")
+        for _ in range(15):
+            s.break_locks()
+            if choices.random() < 0.6:
+                outages.restart(c, k, signal.SIGKILL)
+            k = choices.choice((HOME, OTHER))
+            s.start_successor(k)
+            c.check_equal()
+            with unchanged(s.path(WITNESS)):
+                check(not s.old.succeeds("INSERT INTO orders VALUES (1000)"), "an old instance has committed")
+            s.old.process.end()
+            s.old = s.new
+        s.new.check_orders(s.orders)
 
 
 def open_lmdb(path):
@@ -357,15 +387,16 @@ def a_fence_that_arrives_by_state_transfer_protects_a_successor(c):
 
 
 def check_waiting_calls(c, take_database):
-    """The old instance continues while its host is cut off, so its calls wait there."""
+    """The old instance continues while its host is cut off, so its calls wait there. The outage is no longer than the
+    successor needs."""
     outages.prepare(c, write_behind=False)
+    outages.paxfs(c, WITNESS, "config", "set", "lock-timeout", 8)
     outages.paxfs(c, HOME, "config", "set", "lock-fence", "file")
     with Services() as services:
         successions = [Succession(c, services, mode, "import") for mode in ("wal", "exclusive", "truncate")]
         with outages.cut(c, HOME):
             for s in successions:
                 s.old.begin(*STORIES["import"][1])
-            wait_until(lambda: outages.expiries(c, HOME), outages.EXPIRY_S, "the session expires")
             for s in successions:
                 take_database(s)
                 s.start_successor(OTHER)
