@@ -1,19 +1,23 @@
 """SQLite in WAL mode under random faults: no confirmed commit is lost, no query is stale, and the database stays intact.
 
-One host at a time runs a service of several processes. Each commit takes the next number and stores a random token,
-which the process records outside the mount once the commit has returned. PAXFS_SEED repeats the random choices, but
-not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each kind occurs once."""
-import contextlib, fcntl, mmap, os, random, re, signal, sqlite3, time
+One host at a time runs a service, which uses fcntl locks, OFD locks or locking_mode=EXCLUSIVE. Each commit takes the
+next number and stores a random token, which the process records outside the mount once the commit has returned.
+PAXFS_SEED repeats the random choices, but not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each
+kind occurs once."""
+import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
 
 import light_member, outages, seeds
+from full_disks import fill_completely
 from harness import PAXFS, check, note, run, test, wait_until
 from services import Exited, Services
+from sqlite_programs import use_ofd_locks
 
 ROWS, PROCESSES, COMMITS_MAX = 300, 3, 1 << 18
+LOCKINGS = "fcntl", "ofd", "exclusive"
 BUSY = "database is locked", "locking protocol"
 # integrity_check reports EIO (code 8458) in its text, and then the unread pages as faults. Only the first line counts.
 READ_FAILED = re.compile(r".*\n.*(failed to get page|unable to get the page. error code=8458)")
-LIMIT_S = 60 + 20 * int(os.environ.get("PAXFS_FAULTS", 9))
+LIMIT_S = 60 + 20 * int(os.environ.get("PAXFS_FAULTS", 15))
 # Older versions lose commits on any filesystem: if a checkpoint runs beside another process's commit (the "WAL-reset
 # bug"), and in a recovery after ROLLBACK TO has undone overwritten frames.
 HAS_OWN_FAULTS = sqlite3.sqlite_version_info < (3, 51, 3)
@@ -38,13 +42,20 @@ ledger = client = None
 
 
 class Client:
-    """One process, with two connections."""
+    """One process, with two connections unless it locks the database exclusively."""
 
-    def __init__(self, path, guard, index, seed):
+    def __init__(self, path, guard, index, seed, locking):
+        if locking == "ofd":
+            use_ofd_locks()
         self.guard = open(guard, "w") # outside the mount
         self.index, self.random, self.pending = index, random.Random(seed), None
         uri = "file:%s?psow=%d" % (path, index != 1) # without psow, a synced commit frame is repeated as padding
-        self.db, self.other = (sqlite3.connect(uri, uri=True, isolation_level=None, timeout=0.2) for _ in range(2))
+        self.db = self.other = sqlite3.connect(uri, uri=True, isolation_level=None, timeout=0.2)
+        self.is_exclusive = locking == "exclusive"
+        if self.is_exclusive:
+            self.one("PRAGMA locking_mode = EXCLUSIVE")
+        else:
+            self.other = sqlite3.connect(uri, uri=True, isolation_level=None, timeout=0.2)
 
     def one(self, sql):
         return self.db.execute(sql).fetchall()[0][0]
@@ -75,14 +86,14 @@ class Client:
         choose = self.random.choice
         self.begin(choose(("OFF", "NORMAL", "FULL")), choose((10, 2000)),
                    [choose((1, 1, 1, 1, 1, 5, 5, 5, 20, 20, 40, ROWS)) for _ in range(choose((1, 1, 3)))])
-        if self.random.random() < 0.3:
+        if self.random.random() < 0.3 and not self.is_exclusive:
             self.query()
         if self.random.random() < 0.8:
             self.commit()
 
     def query(self):
         self.other.execute("PRAGMA mmap_size = %d" % (self.index and 1 << 30)).fetchall()
-        floor = ledger.last()
+        floor = 0 if self.is_exclusive else ledger.last() # without a lock request, it cannot learn of a successor
         (count, excess), = self.other.execute("SELECT (SELECT count(*) FROM commits), (SELECT sum(version) FROM t) - "
                                               "versions FROM total").fetchall()
         check(count >= floor, "a stale query found %d commits after %d were confirmed" % (count, floor))
@@ -93,6 +104,8 @@ class Client:
 
     def partial_checkpoint(self):
         """A reader holds back the last frames, so the checkpoint ends without a sync or truncation of the main file."""
+        if self.is_exclusive:
+            return
         self.other.execute("BEGIN")
         try:
             self.other.execute("SELECT * FROM total").fetchall()
@@ -140,6 +153,11 @@ class Client:
                                         (50, 40, 5, 8, 1, 2))
             self.attempt(step, may_be_full)
 
+    def close(self):
+        """The last connection makes a checkpoint, and removes FILE-wal and FILE-shm."""
+        self.other.close()
+        self.db.close()
+
 
 def connect(*arguments):
     global client
@@ -161,20 +179,28 @@ def create(path, page_size):
 class Run:
     def __init__(self, c, services, home):
         self.c, self.services, self.random, self.home = c, services, random.Random(seeds.current()), home
+        self.k, self.lockings, self.reached = None, [], collections.Counter()
         os.mkdir(c.mnt(home, "d"))
         create(c.mnt(home, "d/db"), self.random.choice((2048, 4096, 65536)))
         self.start(home)
 
-    def start(self, k):
+    def start(self, k, locking=None):
         """A new instance recovers the database from the files alone."""
-        self.k, self.service = k, self.services.new()
-        self.processes = [self.service.process() for _ in range(PROCESSES)]
-        for index in range(PROCESSES):
+        self.lockings = self.lockings or self.random.sample(LOCKINGS, len(LOCKINGS))
+        self.k, self.service, self.locking = k, self.services.new(), locking or self.lockings.pop()
+        self.guard = "%s/guard%d" % (self.c.node(k), len(self.services.services))
+        self.processes = [self.service.process() for _ in range(1 if self.locking == "exclusive" else PROCESSES)]
+        for index in range(len(self.processes)):
             self.connect(index)
+
+    def need_locking(self, *lockings):
+        if self.locking not in lockings:
+            self.service.end()
+            self.start(self.k, self.random.choice(lockings))
 
     def connect(self, index):
         process = self.processes[index]
-        process.call(connect, self.c.mnt(self.k, "d/db"), self.c.node(self.k) + "/guard", index, self.random.random())
+        process.call(connect, self.c.mnt(self.k, "d/db"), self.guard, index, self.random.random(), self.locking)
         wait_until(lambda: process.call(do, "attempt", "verify"), 60, "n%d opens the database" % self.k)
 
     def begin_load(self, may_be_full=False):
@@ -207,6 +233,11 @@ class Run:
         self.processes[0].call(do, "begin", "OFF", 2000, [1])
         self.processes[0].call(do, "commit")
 
+    def start_beside(self, k):
+        """Starts an instance on the node @k, on which an old one still has its files open."""
+        self.start(k)
+        self.reached["successors on the same host"] += 1
+
     def successor(self):
         return self.home if self.k != self.home else self.random.choice([k for k in self.c.numbers() if k != self.k])
 
@@ -216,7 +247,30 @@ def end_instance(service, processes):
     for process in processes:
         with contextlib.suppress(sqlite3.DatabaseError, Exited): # SIGBUS in the mapping of FILE-shm
             process.result()
+    for process in processes:
+        with contextlib.suppress(sqlite3.DatabaseError, Exited, ConnectionError):
+            process.call(do, "close")
     service.end()
+
+
+@contextlib.contextmanager
+def hanging(r):
+    """The instance stops at a random point of its work. It continues when the `with` statement has replaced it."""
+    service, processes = r.service, r.processes
+    r.begin_load()
+    r.await_commits()
+    time.sleep(r.random.uniform(0, 0.1))
+    for process in processes:
+        os.kill(process.pid, signal.SIGSTOP)
+    wait_until(lambda: all(outages.is_stopped(process.pid) for process in processes), 60, "the processes stop")
+    ledger.stops[0] += 1
+    yield
+    r.c.check_equal()
+    r.commit_once()
+    for process in processes:
+        os.kill(process.pid, signal.SIGCONT)
+    end_instance(service, processes)
+    r.commit_once()
 
 
 # ---- faults
@@ -228,6 +282,8 @@ def fail_over_under_load(r, outage):
     with outage(r.c, r.k):
         r.start(r.successor())
         r.commit_once()
+    r.c.check_equal()
+    ledger.stops[0] += 1 # SQLite takes the error of a lock on FILE-shm for a conflict, so the old instance would retry
     end_instance(*old)
 
 
@@ -266,6 +322,7 @@ def cut_before_commit(r):
 
 def cut_before_query(r):
     """SQLite has all pages in its own cache, so the lock is the only call that can stop the query."""
+    r.need_locking("fcntl", "ofd")
     service, reader = r.service, r.processes[1]
     r.commit_once()
     reader.call(do, "query")
@@ -296,7 +353,7 @@ def short_outage(r):
 
 def killed_processes(r):
     with r.load():
-        for index in range(PROCESSES):
+        for index in range(len(r.processes)):
             r.processes[index].end()
             r.processes[index] = r.service.process()
             r.connect(index)
@@ -313,23 +370,94 @@ def full_quota(r):
         run(PAXFS, "quota", "set", top, "--bytes", "1G")
 
 
-FAULTS = cut, pause, fence, cut_before_commit, cut_before_query, crashes, short_outage, killed_processes, full_quota
+def break_locks(r):
+    names = ["db"] if r.locking == "exclusive" else r.random.choice((["db"], ["db-shm"], ["db", "db-shm"]))
+    for name in names:
+        run(PAXFS, "locks", "--break", r.c.mnt(r.k, "d", name), expect=0 if name == names[0] else None)
+    r.reached["broken locks"] += 1
 
 
-def check_faults(c, home):
+def break_for_another_host(r):
+    with hanging(r):
+        break_locks(r)
+        r.start(r.successor())
+
+
+def break_for_the_same_host(r):
+    with hanging(r):
+        break_locks(r)
+        if r.random.random() < 0.5:
+            outages.restart(r.c, r.k, signal.SIGKILL)
+        r.start_beside(r.k)
+
+
+def cut_and_return(r):
+    k = r.k
+    with hanging(r):
+        with outages.cut(r.c, k):
+            r.start(r.successor())
+            r.commit_once()
+            r.service.end()
+        r.c.check_equal()
+        r.start_beside(k)
+
+
+def write_back(path):
+    """As the kernel does from time to time. Unlike fsync, this sends no other request."""
+    with contextlib.suppress(FileNotFoundError), open(path, "rb") as f:
+        ctypes.CDLL(None).sync_file_range(f.fileno(), ctypes.c_long(0), ctypes.c_long(0), 7)
+
+
+def full_filesystem(r):
+    """A snapshot shares FILE-shm, so its writeback needs space. The processes may fail, but must lose no commit."""
+    r.need_locking("fcntl", "ofd")
+    index, filler = r.c.mnt(r.k, "d/db-shm"), r.c.mnt(r.successor(), "filler")
+    write_back(index)
+    outages.paxfs(r.c, r.k, "snapshot", "create", "before")
+    with r.load():
+        pass
+    r.commit_once()
+    fill_completely(filler)
+    r.reached["full filesystems"] += 1
+    write_back(index)
+    for step in "query", "transaction":
+        for process in r.processes:
+            with contextlib.suppress(sqlite3.DatabaseError, Exited, ConnectionError):
+                process.call(do, "attempt", step, True)
+    os.unlink(filler)
+    outages.paxfs(r.c, r.k, "snapshot", "delete", "before")
+    wait_until(lambda: os.statvfs(r.c.mnt(r.k)).f_bavail > os.statvfs(r.c.mnt(r.k)).f_blocks // 2, 60, "space is freed")
+    for process in r.processes:
+        with contextlib.suppress(sqlite3.DatabaseError, Exited, ConnectionError):
+            process.call(do, "attempt", "verify")
+    r.service.end()
+    r.start(r.k)
+
+
+TAKING_FAULTS = cut, pause, break_for_another_host, break_for_the_same_host, cut_and_return
+FAULTS = *TAKING_FAULTS, fence, cut_before_commit, cut_before_query, crashes, short_outage, killed_processes, full_quota
+
+
+def check_faults(c, home, faults=FAULTS):
     """Every second instance runs on the node @home."""
     global ledger
     outages.need_takeover()
-    ledger, count = Ledger(), int(os.environ.get("PAXFS_FAULTS", len(FAULTS)))
+    ledger, count = Ledger(), int(os.environ.get("PAXFS_FAULTS", len(faults)))
     with Services() as services:
         r = Run(c, services, home)
-        for fault in [fault for _ in range(count) for fault in r.random.sample(FAULTS, len(FAULTS))][:count]:
-            print("%s on n%d" % (fault.__name__, r.k), flush=True)
+        for fault in [fault for _ in range(count) for fault in r.random.sample(faults, len(faults))][:count]:
+            if fault in TAKING_FAULTS: # each way of locking loses the database in turn
+                r.need_locking(min(r.random.sample(LOCKINGS, len(LOCKINGS)), key=lambda l: r.reached["losses with " + l]))
+                r.reached["losses with " + r.locking] += 1
+            print("%s on n%d with %s" % (fault.__name__, r.k, r.locking), flush=True)
             fault(r)
             r.processes[0].call(do, "verify")
         r.service.end()
         r.start(r.successor())
-    note("%d commits" % ledger.last())
+    note(", ".join("%d %s" % (n, what) for what, n in [("commits", ledger.last()), *sorted(r.reached.items())]))
+    goals = ["losses with " + locking for locking in LOCKINGS] + ["broken locks", "successors on the same host"]
+    missed = [goal for goal in goals + ["full filesystems"] * (full_filesystem in faults) if not r.reached[goal]]
+    check(count < len(faults) or not missed, "the run had no " + ", ".join(missed))
 
 
 @test(limit=LIMIT_S)
@@ -349,3 +477,10 @@ def commits_survive_faults_on_a_light_member(c):
     light_member.up(c)
     outages.prepare(c)
     check_faults(c, light_member.LIGHT)
+
+
+@test(up=False, limit=LIMIT_S)
+def commits_survive_faults_and_a_full_filesystem(c):
+    c.give_disks(outages.SMALL_DISK)
+    outages.prepare(c, write_behind=False)
+    check_faults(c, 2, (*TAKING_FAULTS, full_filesystem, full_filesystem))
