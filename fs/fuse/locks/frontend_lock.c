@@ -370,6 +370,10 @@ static void unlock_complete(struct request *request, int error, const struct fs_
     struct call *c = container_of(request, struct call, request);
     lock_queue_done(c->frontend, c->u.lock.ino);
     fencing_on_unlocked(c->frontend);
+    /* The lock may have been lost while the owner's unlock waited. */
+    if (c->fuse && c->op == FS_UNLOCK)
+        locked_give_up(c->frontend->locked, c->u.lock.ino, c->u.lock.as.owner,
+                       sqlite_main_parts(&c->u.lock.as));
     if (error == 0 && outcome->verdict == FS_LOCK_NOTHING_LEFT)
         locked_nothing_left(c->frontend->locked, c->u.lock.ino, c->u.lock.as.handle);
     /* ENOLCK: one range would become two. At a stop all that is held ends. */
@@ -490,8 +494,6 @@ static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     lock.flags |= sleeps ? FS_LOCK_WAIT : FS_LOCK_TRY;
     if (range->l_type != F_UNLCK && lock_request_is_of_open_file(fuse, &lock))
         lock.flags |= FS_LOCK_OPEN_FILE;
-    if (range->l_type == F_UNLCK && sqlite_ends_main_locks(&lock))
-        locked_give_up(f->locked, ino, lock.owner);
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);
     else if (sqlite_locks_release(f, ino, &lock))

@@ -157,6 +157,16 @@ static bool is_lost_with(struct frontend *f, const struct own_lock *l, bool lose
            locked_awaits_notice(f->locked, locked_key_of(l->ino, &l->lock));
 }
 
+/* The records of one owner and handle share an entry, which is noticed once. */
+static void notice(struct frontend *f, const struct own_locks *r, const struct own_lock *lost)
+{
+    uint8_t parts = 0;
+    for (const struct own_lock *l = r->list; l < r->list + r->count; l++)
+        if (l->lock.owner == lost->lock.owner && l->lock.handle == lost->lock.handle)
+            parts |= sqlite_main_parts(&l->lock);
+    locked_notice(f->locked, locked_key_of(lost->ino, &lost->lock), lost->lock.pid, parts);
+}
+
 /* The files are retired first, so that the next daemon repeats that step after a crash. */
 static void lose(struct frontend *f, const struct database *d, bool loses_memory)
 {
@@ -169,11 +179,9 @@ static void lose(struct frontend *f, const struct database *d, bool loses_memory
             is_lost_with(f, &r.list[i], false) && (r.list[i].lock.flags & FS_LOCK_EXCLUSIVE);
     for (int i = FILE_MAIN - 1; has_writer && i >= 0; i--)
         retire(f, files[i]);
-    for (size_t i = 0; i < r.count; i++) {
-        const struct own_lock *l = &r.list[i];
-        if (is_lost_with(f, l, loses_memory))
-            locked_notice(f->locked, locked_key_of(l->ino, &l->lock), l->lock.pid);
-    }
+    for (size_t i = 0; i < r.count; i++)
+        if (is_lost_with(f, &r.list[i], loses_memory))
+            notice(f, &r, &r.list[i]);
     free(r.list);
     if (has_writer && files[FILE_LOG])
         sqlite_frames_discard(f, files[FILE_LOG]);

@@ -16,9 +16,12 @@ bool sqlite_is_main_lock(const struct fs_lock *l)
     return l->start >= SQLITE_MAIN_LOCK_FIRST && l->end <= SQLITE_MAIN_LOCK_LAST;
 }
 
-bool sqlite_ends_main_locks(const struct fs_lock *unlock)
+uint8_t sqlite_main_parts(const struct fs_lock *l)
 {
-    return unlock->start <= SQLITE_MAIN_LOCK_FIRST && unlock->end >= SQLITE_MAIN_LOCK_LAST;
+    enum { PENDING = SQLITE_MAIN_LOCK_FIRST, RESERVED, SHARED };
+    return (uint8_t)((l->start <= PENDING && l->end >= PENDING) |
+                     (l->start <= RESERVED && l->end >= RESERVED) << 1 |
+                     (l->start <= SQLITE_MAIN_LOCK_LAST && l->end >= SHARED) << 2);
 }
 
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)

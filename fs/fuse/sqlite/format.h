@@ -18,8 +18,9 @@ enum { SQLITE_MAIN_LOCK_FIRST = 0x40000000, SQLITE_MAIN_LOCK_LAST = SQLITE_MAIN_
 
 /* The range of @l has no other bytes. */
 bool sqlite_is_main_lock(const struct fs_lock *l);
-/* After @unlock, its owner has none of them. */
-bool sqlite_ends_main_locks(const struct fs_lock *unlock);
+/* SQLite locks and unlocks them in three parts: the pending byte, the reserved byte, and the rest.
+ * Returns a bit for each part that the range of @l touches. */
+uint8_t sqlite_main_parts(const struct fs_lock *l);
 
 enum { SQLITE_PREFIX_SIZE = 18, SQLITE_PAGE_MIN = 512 };
 

@@ -33,7 +33,7 @@ struct locked {
     size_t next_taken;              /* the bucket at which locked_take() continues */
     _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
     _Atomic uint32_t retired_count; /* of entries of EVERYBODY */
-    _Atomic bool has_notices;       /* an entry has had LOCK_RELIED_ON */
+    _Atomic bool has_notices;       /* an entry has had LOCK_NOTICED */
     uint64_t ended;                 /* the sessions up to this one have */
     _Atomic uint64_t revocations;   /* counts the calls of locked_break() */
     struct takeover_mount *kept;    /* NULL: nobody comes after this daemon */
@@ -84,7 +84,7 @@ static void link_entry(struct locked *l, struct entry *e)
         LL_PREPEND2(l->pid_locks, e, next_pid_lock);
     atomic_fetch_add(&l->count, 1);
     atomic_fetch_add(&l->retired_count, e->is->owner == EVERYBODY);
-    if (e->is->notice == LOCK_RELIED_ON)
+    if (e->is->notice == LOCK_NOTICED)
         atomic_store(&l->has_notices, true);
 }
 
@@ -537,7 +537,7 @@ bool locked_awaits_notice(struct locked *l, struct locked_key key)
     return e && !(e->is->is_lost && e->is->notice != LOCK_UNNOTICED);
 }
 
-void locked_notice(struct locked *l, struct locked_key key, uint32_t pid)
+void locked_notice(struct locked *l, struct locked_key key, uint32_t pid, uint8_t parts)
 {
     LOCK_UNTIL_RETURN(l);
     struct entry *e = find_entry(l, key);
@@ -547,23 +547,24 @@ void locked_notice(struct locked *l, struct locked_key key, uint32_t pid)
         e->lost_at = atomic_fetch_add(&l->revocations, 1) + 1;
     atomic_store(&l->has_notices, true);
     e->is->lost_pid = pid;
+    e->is->relied_on = parts;
     e->is->is_lost = true;
-    e->is->notice = LOCK_RELIED_ON;
+    e->is->notice = LOCK_NOTICED;
 }
 
 static bool is_relied_on(const struct entry *e)
 {
-    return e->is->is_lost && e->is->notice == LOCK_RELIED_ON;
+    return e->is->is_lost && e->is->notice == LOCK_NOTICED && e->is->relied_on;
 }
 
-void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner)
+void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner, uint8_t parts)
 {
     if (!atomic_load(&l->has_notices))
         return;
     LOCK_UNTIL_RETURN(l);
     for (struct entry *e = first_of(l, ino); e; e = next_of(e))
-        if (e->is->owner == owner && is_relied_on(e))
-            e->is->notice = LOCK_GIVEN_UP;
+        if (e->is->owner == owner)
+            e->is->relied_on &= (uint8_t)~parts;
 }
 
 bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock *lock)

@@ -120,9 +120,10 @@ bool locked_is_retired(struct locked *l, uint64_t ino, uint64_t handle);
 void locked_end_retirement(struct locked *l, uint64_t ino, uint64_t last_handle);
 /* @key has an entry, for which locked_notice() was not called since it was last valid. */
 bool locked_awaits_notice(struct locked *l, struct locked_key key);
-/* The lock @key is lost. Its owner, in the process @pid, relies on it until locked_give_up(). */
-void locked_notice(struct locked *l, struct locked_key key, uint32_t pid);
-void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner);
+/* The lock @key is lost. Its owner, in the process @pid, relies on it until it has given up all bits
+ * of @parts. */
+void locked_notice(struct locked *l, struct locked_key key, uint32_t pid, uint8_t parts);
+void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner, uint8_t parts);
 /* The owner of @lock relies on a lost lock of @ino. */
 bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock *lock);
 /* The process of @thread does. @has_thread must not wait. */

@@ -29,17 +29,17 @@ enum {
 /* The state of a lost lock on SQLite's main file (fs/fuse/locks/lost_databases.h). */
 enum lock_notice {
     LOCK_UNNOTICED,
-    LOCK_RELIED_ON, /* its owner has not unlocked it */
-    LOCK_GIVEN_UP,
+    LOCK_NOTICED,
 };
 
 /* An entry of fs/fuse/tables/locked.h. */
 struct takeover_lock {
     _Atomic bool is_taken;
-    /* These two are in the padding of version 1.0.0, and count only with `is_lost`. */
-    _Atomic uint8_t notice; /* enum lock_notice */
-    uint32_t lost_pid;      /* with LOCK_RELIED_ON */
-    _Atomic uint64_t ino;   /* 0: the remaining fields are invalid */
+    /* These three are in the padding of version 1.0.0. */
+    _Atomic uint8_t notice;    /* enum lock_notice */
+    _Atomic uint8_t relied_on; /* with LOCK_NOTICED: the parts that its owner has not unlocked */
+    uint32_t lost_pid;         /* with LOCK_NOTICED */
+    _Atomic uint64_t ino;      /* 0: the remaining fields are invalid */
     uint64_t owner, handle;
     _Atomic uint64_t epoch;
     _Atomic bool is_told, is_lost;

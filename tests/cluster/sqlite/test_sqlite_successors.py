@@ -10,6 +10,7 @@ from sqlite_programs import IMPORT, MODES, Program, unchanged
 from sqlite_users import OPEN_BYTE
 
 HOME, OTHER, WITNESS = 2, 3, 1
+PENDING_BYTE = 1 << 30 # the first byte that SQLite locks in the main file
 
 # What the old instance has done when it loses the database, and what it does after its successor has committed.
 STORIES = {"import": (["BEGIN", *IMPORT], [*IMPORT, "COMMIT"]),
@@ -422,6 +423,40 @@ def calls_that_wait_during_an_outage_do_not_follow_a_fence_of_one_file(c):
 @test()
 def calls_that_wait_during_an_outage_do_not_follow_a_broken_lock(c):
     check_waiting_calls(c, Succession.break_locks)
+
+
+@test()
+def a_reader_whose_unlock_waits_during_an_outage_can_read_again(c):
+    outages.prepare(c)
+    with Services() as services:
+        s = Succession(c, services, "delete", "idle")
+        s.old.run("BEGIN", "SELECT * FROM orders")
+        with outages.cut(c, HOME):
+            s.old.begin("COMMIT")
+            wait_until(lambda: outages.expiries(c, HOME), outages.EXPIRY_S, "the session expires")
+            s.start_successor(OTHER)
+            s.new.process.end()
+        check(s.old.has_succeeded(), "the unlock has failed")
+        wait_until(lambda: s.old.succeeds("SELECT * FROM orders"), 20, "the reader gets a lock again")
+        s.old.check_orders(s.orders)
+
+
+@test()
+def a_fenced_program_that_locks_some_bytes_of_sqlite_need_only_unlock_those(c):
+    outages.prepare(c)
+    with Services() as services:
+        old, new = services.new().process(), services.new().process()
+        fd = old.call(os.open, c.mnt(HOME, "records"), os.O_RDWR | os.O_CREAT)
+        request = range_command, fd, fcntl.F_SETLK, fcntl.F_WRLCK, PENDING_BYTE, 100
+        old.call(*request)
+        with outages.cut(c, HOME):
+            new.call(range_command, new.call(os.open, c.mnt(OTHER, "records"), os.O_RDWR), fcntl.F_SETLKW,
+                     fcntl.F_WRLCK, PENDING_BYTE, 100)
+            new.end()
+        c.check_equal()
+        check(old.errno(*request) == errno.EIO, "the fenced program gets a lock before it has unlocked")
+        old.call(range_command, fd, fcntl.F_SETLK, fcntl.F_UNLCK, PENDING_BYTE, 100)
+        wait_until(lambda: old.errno(*request) == 0, 20, "the program gets its lock again")
 
 
 # ---- ended mounts
