@@ -120,9 +120,9 @@ static void retire(struct frontend *f, uint64_t ino)
         (void)inode_refs_suppose(f->config.inodes, ino); /* see lost_databases_keep_inode() */
     if (!ino || !inode_refs_holds(f->config.inodes, ino))
         return;
-    locked_retire(f->locked, ino, atomic_load(f->handles));
-    lost_pages_forget(&f->lost_pages, ino);
     inode_refs_renumber(f->config.inodes, ino);
+    lost_pages_forget(&f->lost_pages, ino);
+    locked_retire(f->locked, ino, atomic_load(f->handles)); /* last; see lose() */
 }
 
 /* A change that waits for a quorum would be sent when this host has its session again. */
@@ -150,10 +150,10 @@ static bool has_users(struct frontend *f, uint64_t ino)
     return has;
 }
 
-/* Whether the lock @l on the main file is lost. If the shared memory is, all of them are. */
-static bool is_lost_with(struct frontend *f, const struct own_lock *l, bool loses_memory)
+/* @l is an unnoticed lock on the main file, and is broken or valid as @is_broken says. */
+static bool awaits_notice(struct frontend *f, const struct own_lock *l, bool is_broken)
 {
-    return sqlite_is_main_lock(&l->lock) && (loses_memory || (l->lock.flags & FS_LOCK_BROKEN)) &&
+    return sqlite_is_main_lock(&l->lock) && is_broken == !!(l->lock.flags & FS_LOCK_BROKEN) &&
            locked_awaits_notice(f->locked, locked_key_of(l->ino, &l->lock));
 }
 
@@ -167,7 +167,8 @@ static void notice(struct frontend *f, const struct own_locks *r, const struct o
     locked_notice(f->locked, locked_key_of(lost->ino, &lost->lock), lost->lock.pid, parts);
 }
 
-/* The files are retired first, so that the next daemon repeats that step after a crash. */
+/* After a crash, the next daemon repeats all steps unless the shared memory is retired and the
+ * broken locks on the main file are noticed, so these two steps come last. */
 static void lose(struct frontend *f, const struct database *d, bool loses_memory)
 {
     const uint64_t *files = d->files;
@@ -176,11 +177,14 @@ static void lose(struct frontend *f, const struct database *d, bool loses_memory
     bool has_writer = loses_memory;
     for (size_t i = 0; i < r.count; i++)
         has_writer |=
-            is_lost_with(f, &r.list[i], false) && (r.list[i].lock.flags & FS_LOCK_EXCLUSIVE);
+            awaits_notice(f, &r.list[i], true) && (r.list[i].lock.flags & FS_LOCK_EXCLUSIVE);
+    for (size_t i = 0; loses_memory && i < r.count; i++)
+        if (awaits_notice(f, &r.list[i], false))
+            notice(f, &r, &r.list[i]);
     for (int i = FILE_MAIN - 1; has_writer && i >= 0; i--)
         retire(f, files[i]);
     for (size_t i = 0; i < r.count; i++)
-        if (is_lost_with(f, &r.list[i], loses_memory))
+        if (awaits_notice(f, &r.list[i], true))
             notice(f, &r, &r.list[i]);
     free(r.list);
     if (has_writer && files[FILE_LOG])

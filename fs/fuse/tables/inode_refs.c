@@ -147,10 +147,11 @@ static void release(struct inode_refs *refs, struct shard *s, struct inode_ref *
 }
 
 /* The node ID that the directory @ino got when it was renumbered is no longer in use. */
-static void forget_moves(struct takeover_mount *kept, uint64_t ino)
+static void forget_moves(struct takeover_mount *kept, uint64_t ino,
+                         const struct takeover_node *except)
 {
     for (size_t i = 0; i < KEPT_NODES_MAX; i++) {
-        if (kept->nodes[i].ino == ino)
+        if (kept->nodes[i].ino == ino && &kept->nodes[i] != except)
             kept->nodes[i].ino = 0;
     }
 }
@@ -159,7 +160,7 @@ static void forget_moves(struct takeover_mount *kept, uint64_t ino)
 static void reset_ref(struct inode_refs *refs, struct shard *s, struct inode_ref *ref)
 {
     if (ref->index && refs->kept)
-        forget_moves(refs->kept, ref->ino);
+        forget_moves(refs->kept, ref->ino, NULL);
     ref->index = 0;
     ref->aliases = 0;
     ref->moves = (struct inode_moves){0};
@@ -351,11 +352,11 @@ void inode_refs_renumber(struct inode_refs *refs, uint64_t ino)
     ref->moves.first_parent = 0; /* the new kernel inode has no dentry to move */
     if (!refs->kept)
         return;
-    forget_moves(refs->kept, ino);
     struct takeover_node *node = &refs->kept->nodes[refs->kept->node_next++ % KEPT_NODES_MAX];
     node->ino = 0;
     node->moves = ref->index;
     node->ino = ino;
+    forget_moves(refs->kept, ino, node); /* last, so that a crash cannot restart the numbers */
 }
 
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino)

@@ -1,5 +1,5 @@
 """One host at a time has a database, and an instance that has lost it changes nothing that its successor uses."""
-import contextlib, ctypes, errno, fcntl, mmap, os, random, shutil, signal
+import contextlib, ctypes, errno, fcntl, mmap, os, random, shutil, signal, subprocess
 
 import outages, seeds, trees
 from file_changes import range_command
@@ -327,6 +327,44 @@ def a_store_of_the_old_instance_does_not_reach_the_index_of_its_successor(c):
             old.call(exchange_index, 3)
         old.end()
         check(new.call(exchange_index, 4) == 2, "the successor has the store of the old instance")
+
+
+@contextlib.contextmanager
+def killed_in(c, k, function):
+    """The body must make the daemon of node @k call @function. Ends when the next daemon has taken over."""
+    size = len(c.log(k))
+    commands = "handle all nostop noprint", "break " + function, "shell echo attached", "continue", "kill"
+    with subprocess.Popen(["gdb", "-nx", "-batch", "--readnever", "-iex", "set debuginfod enabled off", "-p", str(c.pid(k)),
+                           *("-ex=" + command for command in commands)],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as debugger:
+        try:
+            check(b"attached\n" in debugger.stdout, "gdb has not attached")
+            yield
+            check(function.encode() in debugger.communicate(timeout=60)[0], "the daemon has not called " + function)
+        finally:
+            debugger.kill()
+    wait_until(lambda: "event=swept" in c.log(k)[size:], 30, "the next daemon has taken over")
+
+
+@test()
+def the_next_daemon_completes_an_interrupted_retirement(c):
+    outages.need_takeover()
+    with Services() as services:
+        for name, suffix in ("first", "-shm"), ("second", ""):
+            old, new, path = services.new().process(), services.new().process(), c.mnt(HOME, name)
+            old.call(share, path, PENDING_BYTE + 2, fcntl.F_SETLK)
+            old.call(map_index, path + "-shm")
+            old.call(exchange_index, 1)
+            with killed_in(c, HOME, "inode_refs_renumber"):
+                run(PAXFS, "locks", "--break", c.mnt(WITNESS, name + suffix))
+            request = range_command, new.call(os.open, path, os.O_RDWR), fcntl.F_SETLK, fcntl.F_WRLCK, PENDING_BYTE, 512
+            wait_until(lambda: new.errno(*request) == 0, 20, "the old instance has lost the main file")
+            new.call(map_index, path + "-shm")
+            new.call(exchange_index, 2)
+            with contextlib.suppress(Exited): # SIGBUS
+                old.call(exchange_index, 3)
+            old.end()
+            check(new.call(exchange_index, 4) == 2, "the successor has the store of the old instance")
 
 
 # ---- fences
