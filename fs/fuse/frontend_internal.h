@@ -148,6 +148,11 @@ struct database_names {
         uint64_t dir;
         char name[FILE_NAME_MAX + 1];
     } at[1021];
+    /* The processes that were found to have no descriptor of a main file on an ended mount. */
+    struct searched_process {
+        uint64_t ino;
+        uint32_t pid;
+    } searched[1021];
 };
 
 /* The waits for closes (fs/fuse/locks/frontend_closes.h). */

@@ -49,6 +49,7 @@ bool database_guard_refuses_lock(struct frontend *f, uint64_t ino, const struct 
 struct holding {
     struct frontend *frontend;
     pid_t thread;
+    uint32_t pid; /* with has_any */
     bool has_any, has_exclusive;
 };
 
@@ -60,6 +61,7 @@ static void add_if_held(void *context, uint64_t ino, const struct lock *l, bool 
         !process_id_has_thread((pid_t)l->as.pid, h->thread) ||
         locked_look(h->frontend->locked, ino, l->as.handle).is_lost)
         return;
+    h->pid = l->as.pid;
     h->has_any = true;
     h->has_exclusive = l->as.flags & FS_LOCK_EXCLUSIVE;
 }
@@ -76,6 +78,27 @@ static uint64_t examine_main_file(uint64_t dir, const char *name, struct holding
         (void)store_file_locks(look->both, attr.ino, add_if_held, h);
     look_end(look);
     return exists ? attr.ino : 0;
+}
+
+/* The search reads all descriptors of the process, so a negative result is kept. A process cannot
+ * connect through a mount that has ended, and neither can a later process with the same ID. */
+static bool has_ended_connection(const struct holding *h, uint64_t ino, const char *name)
+{
+    struct frontend *f = h->frontend;
+    struct database_names *names = &f->database_names;
+    struct searched_process *entry =
+        &names->searched[(ino + h->pid) % ARRAY_COUNT(names->searched)];
+    pthread_mutex_lock(&names->lock);
+    bool is_known = entry->ino == ino && entry->pid == h->pid;
+    pthread_mutex_unlock(&names->lock);
+    if (is_known)
+        return false;
+    if (caller_has_file_of_ended_mount(h->thread, ino, name, f->device_minor))
+        return true;
+    LOCK_UNTIL_RETURN(names);
+    if (h->has_any)
+        *entry = (struct searched_process){ino, h->pid};
+    return false;
 }
 
 /* A process can have an old and a new connection, whose calls look alike. The new one must be able
@@ -95,8 +118,7 @@ static bool refuses_name(struct frontend *f, pid_t thread, uint64_t dir, const c
     if (ino == 0 || (!is_journal && !removes && h.has_any))
         return false;
     bool refuses = database_guard_has_lost(f, ino, thread) ||
-                   (!(is_journal && h.has_exclusive) &&
-                    caller_has_file_of_ended_mount(thread, ino, main_name, f->device_minor));
+                   (!(is_journal && h.has_exclusive) && has_ended_connection(&h, ino, main_name));
     if (refuses)
         log_event(LOG_INFO, "event=old_instance_refused ino=%lu thread=%d", ino, (int)thread);
     return refuses;

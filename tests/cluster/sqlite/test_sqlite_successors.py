@@ -535,6 +535,28 @@ def a_process_can_connect_again_after_its_mount_has_ended(c):
 
 
 @test()
+def transactions_and_repeated_closes_do_not_search_the_descriptors(c):
+    trace = os.path.join(c.node(HOME), "trace")
+    with Services() as services:
+        wal, journal = (Succession(c, services, mode, "idle") for mode in ("wal", "delete"))
+        wal.old.close()
+        wal.old.order(wal.orders)
+        for s in wal, journal:
+            s.old.process.call(os.dup2, 1, 777)
+        with subprocess.Popen(["strace", "-f", "-o", trace, "-e", "trace=readlinkat", "-p", str(c.pid(HOME))],
+                              stderr=subprocess.PIPE) as tracer:
+            try:
+                check(b"attached" in tracer.stderr.readline(), "strace has not attached")
+                journal.old.order(journal.orders)
+                wal.old.close()
+            finally:
+                tracer.terminate()
+        check(not os.path.exists(wal.path(HOME) + "-wal"), "the close has left FILE-wal")
+        with open(trace) as f:
+            check('"777"' not in f.read(), "the daemon has searched the descriptors")
+
+
+@test()
 def other_programs_can_remove_and_rename_the_files_of_a_database(c):
     with Services() as services:
         for mode in MODES:
