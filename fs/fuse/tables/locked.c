@@ -95,8 +95,8 @@ static void remove_entry(struct locked *l, struct entry *e)
         LL_DELETE2(l->pid_locks, e, next_pid_lock);
     atomic_fetch_sub(&l->retired_count, e->is->owner == EVERYBODY);
     e->is->local = 0;
-    e->is->notice = LOCK_UNNOTICED;
     atomic_store(&e->is->ino, 0);
+    e->is->notice = LOCK_OF_OLDER_DAEMON; /* which may use the place after a downgrade */
     atomic_store(&e->is->is_taken, false);
     free(e);
     atomic_fetch_sub(&l->count, 1);
@@ -608,6 +608,11 @@ int locked_restore(struct locked *l)
         struct entry *e = calloc(1, sizeof *e);
         if (!e)
             return -ENOMEM;
+        /* The files of a loss that an older daemon has seen may belong to a successor by now. */
+        if (is->notice == LOCK_OF_OLDER_DAEMON) {
+            is->relied_on = 0;
+            is->notice = is->is_lost ? LOCK_NOTICED : LOCK_UNNOTICED;
+        }
         e->is = is;
         link_entry(l, e);
     }

@@ -28,6 +28,7 @@ enum {
 
 /* The state of a lost lock on SQLite's main file (fs/fuse/locks/lost_databases.h). */
 enum lock_notice {
+    LOCK_OF_OLDER_DAEMON, /* version 1.0.0 or older has made the entry */
     LOCK_UNNOTICED,
     LOCK_NOTICED,
 };

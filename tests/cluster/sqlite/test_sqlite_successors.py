@@ -1,7 +1,7 @@
 """One host at a time has a database, and an instance that has lost it changes nothing that its successor uses."""
 import contextlib, ctypes, errno, fcntl, mmap, os, random, shutil, signal, subprocess
 
-import outages, seeds, trees
+import outages, releases, seeds, trees
 from file_changes import range_command
 from harness import PAXFS, check, run, test, wait_until
 from kernels import system
@@ -257,6 +257,25 @@ def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
             s.old.process.end()
             s.old = s.new
         s.new.check_orders(s.orders)
+
+
+@test(up=False)
+def an_upgrade_keeps_a_successor_and_protects_the_next_one(c):
+    outages.need_takeover()
+    previous = releases.released_programs(c, releases.LAST)
+    previous.up()
+    host = releases.Installation(c, HOME, os.path.dirname(previous.paxfs))
+    with Services() as services:
+        before, after = (Succession(c, services, "wal", "idle", label=label) for label in "ab")
+        before.break_locks()
+        before.start_successor(HOME)
+        host.restart(os.path.dirname(PAXFS))
+        before.new.order(before.orders)
+        before.new.check_orders(before.orders)
+        check(not before.old.succeeds("INSERT INTO orders VALUES (100)"), "the old instance has committed")
+        after.break_locks(["-shm"])
+        after.start_successor(HOME)
+        after.check()
 
 
 def open_lmdb(path):
