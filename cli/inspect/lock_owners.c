@@ -31,7 +31,7 @@ static bool is_database_lock(const msgpack_object *lock)
 {
     uint64_t start = admin_get_u64(lock, "start", 0), end = admin_get_u64(lock, "end", UINT64_MAX);
     return (start >= SQLITE_MAIN_LOCK_FIRST && end <= SQLITE_MAIN_LOCK_LAST) ||
-           (start == end && (start == SQLITE_OPEN_BYTE || start == 0));
+           admin_get_bool(lock, "one_host", false);
 }
 
 static bool has_reported(const msgpack_object *status, const char *host, struct start start)

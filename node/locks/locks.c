@@ -46,11 +46,12 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
     if (list->filter && !list->filter(list->context, list->reader, ino))
         return;
     list->count++;
-    pack_map(b, 12);
+    pack_map(b, 13);
     pack_key_u64(b, "inode", ino);
     pack_key_text(b, "state", state_of(l, is_held));
     pack_key_text(b, "kind", kind_of(l));
     pack_key_bool(b, "exclusive", l->as.flags & FS_LOCK_EXCLUSIVE);
+    pack_key_bool(b, "one_host", l->as.flags & FS_LOCK_ONE_HOST);
     pack_key_u64(b, "start", l->as.start);
     pack_text(b, "end"); /* the last byte; nil: the end of the file, wherever it is */
     if (l->as.end == LOCK_END_MAX)

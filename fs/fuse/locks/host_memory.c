@@ -33,7 +33,7 @@ bool host_memory_to_log_path(char *path, uint64_t offset)
     return false;
 }
 
-bool host_memory_may_be_locked(const struct fs_lock *lock)
+static bool has_range_of_memory(const struct fs_lock *lock)
 {
     return !(lock->flags & FS_LOCK_FLOCK) && lock->start == lock->end &&
            (lock->start == SQLITE_OPEN_BYTE || lock->start == LMDB_BYTE);
@@ -57,7 +57,7 @@ bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const s
     struct fs_attr attr;
     bool is_memory = lock->start == SQLITE_OPEN_BYTE; /* if the name is unknown; many lock byte 0 */
     *log = 0;
-    if ((lock->flags & FS_LOCK_EXCLUSIVE) || !host_memory_may_be_locked(lock))
+    if ((lock->flags & FS_LOCK_EXCLUSIVE) || !has_range_of_memory(lock))
         return false;
     if (caller_locked_path(thread, path)) {
         remove_deleted_mark(path);

@@ -23,8 +23,6 @@
 #include "fs/fuse/look.h"
 #include "fs/lock_table.h"
 
-/* @lock has the range that the users of shared memory lock. */
-bool host_memory_may_be_locked(const struct fs_lock *lock);
 /* If @path is that of shared memory whose users lock the byte @offset, turns it into the path of
  * the file that they write, which is no longer. */
 bool host_memory_to_log_path(char *path, uint64_t offset);

@@ -86,7 +86,6 @@ static void find_by_memory(struct store_reader *reader, uint64_t ino, uint64_t o
         d->name[strlen(d->name) - strlen(SQLITE_WAL_SUFFIX)] = '\0';
         find_sqlite_files(reader, d);
     } else {
-        d->files[FILE_MEMORY] = ino;
         d->files[FILE_LOG] = find_file(reader, d, "");
     }
 }
@@ -97,7 +96,7 @@ static bool find_database(struct frontend *f, const struct own_lock *lost, struc
     struct store_reader *reader;
     bool is_main = sqlite_is_main_lock(&lost->lock);
     *d = (struct database){.dir = 0};
-    if (!(is_main || host_memory_may_be_locked(&lost->lock)) ||
+    if (!(is_main || (lost->lock.flags & FS_LOCK_ONE_HOST)) ||
         store_look(f->config.store, &reader) < 0)
         return false;
     if (!is_main)
@@ -105,11 +104,8 @@ static bool find_database(struct frontend *f, const struct own_lock *lost, struc
     else if (store_name(reader, lost->ino, &d->dir, d->name) == 0)
         find_sqlite_files(reader, d);
     store_look_end(reader);
-    if (is_main)
-        d->files[FILE_MAIN] = lost->ino;
-    else if (lost->lock.flags & FS_LOCK_ONE_HOST) /* even if it has lost its name */
-        d->files[FILE_MEMORY] = lost->ino;
-    return is_main || d->files[FILE_MEMORY];
+    d->files[is_main ? FILE_MAIN : FILE_MEMORY] = lost->ino; /* even if it has lost its name */
+    return true;
 }
 
 /* ---- ending the old instance ---- */

@@ -319,6 +319,23 @@ def a_broken_lock_protects_a_successor_of_lmdb(c):
         check(new.call(begin_lmdb, b"fourth") == 3, "the successor has lost keys")
 
 
+@test()
+def other_locks_on_the_bytes_of_shared_memory_are_no_database(c):
+    outages.paxfs(c, WITNESS, "config", "set", "lock-timeout", 60)
+    with Services() as services:
+        program = services.new().process()
+        data, lock = (program.call(os.open, c.mnt(HOME, name), os.O_RDWR | os.O_CREAT) for name in ("jobs", "jobs-lock"))
+        program.call(range_command, lock, fcntl.F_SETLK, fcntl.F_WRLCK, 0, 1)
+        run(PAXFS, "locks", "--break", c.mnt(HOME, "jobs-lock"))
+        check(program.errno(os.write, data, b"job") == 0, "a file without a lock fails")
+        for byte in 0, OPEN_BYTE:
+            program.call(share, c.mnt(HOME, "image"), byte, fcntl.F_SETLK)
+        inode = os.stat(c.mnt(WITNESS, "image")).st_ino
+        with outages.cut(c, HOME):
+            outages.paxfs(c, WITNESS, "locks", "--break", inode)
+            check(not outages.expiries(c, HOME), "the command has waited for the owner's host")
+
+
 def map_index(path):
     global index
     fd = os.open(path, os.O_RDWR | os.O_CREAT)
