@@ -144,17 +144,37 @@ void database_guard_on_entry(struct frontend *f, uint64_t dir, const char *name,
     atomic_store(&entry->ino, ino);
 }
 
-static bool refuses_open(struct frontend *f, pid_t thread, uint64_t ino)
+/* Returns the directory of @ino and sets @name, or returns 0. */
+static uint64_t recall_name(struct frontend *f, uint64_t ino, char name[FILE_NAME_MAX + 1])
 {
     struct database_names *names = &f->database_names;
     const struct database_name *entry = &names->at[ino % ARRAY_COUNT(names->at)];
-    char name[sizeof entry->name];
     if (atomic_load(&entry->ino) != ino)
-        return false;
-    pthread_mutex_lock(&names->lock);
-    uint64_t dir = atomic_load(&entry->ino) == ino ? entry->dir : 0;
-    memcpy(name, entry->name, sizeof name);
-    pthread_mutex_unlock(&names->lock);
+        return 0;
+    LOCK_UNTIL_RETURN(names);
+    memcpy(name, entry->name, sizeof entry->name);
+    return atomic_load(&entry->ino) == ino ? entry->dir : 0;
+}
+
+/* The same from the store, which has to scan the directory. @path gets a slash before the name. */
+static uint64_t search_name(uint64_t ino, char path[FILE_NAME_MAX + 2])
+{
+    struct look *look = &worker_self()->look;
+    uint64_t dir;
+    if (look_begin(look) < 0)
+        return 0;
+    int rc = store_name(look->both, ino, &dir, path);
+    look_end(look);
+    return rc == 0 ? dir : 0;
+}
+
+/* A takeover, or the name of another inode, can have displaced the name. */
+static bool refuses_open(struct frontend *f, pid_t thread, uint64_t ino)
+{
+    char path[FILE_NAME_MAX + 2], *name = path + 1;
+    uint64_t dir = recall_name(f, ino, name);
+    if (!dir && database_guard_has_lost(f, 0, thread))
+        dir = search_name(ino, path);
     return dir && refuses_name(f, thread, dir, name, false);
 }
 

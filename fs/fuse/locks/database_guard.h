@@ -25,7 +25,8 @@ bool database_guard_refuses_change(const struct call *c);
 bool database_guard_refuses_file(const struct call *c);
 /* A request for @lock on @ino must fail with EIO. */
 bool database_guard_refuses_lock(struct frontend *f, uint64_t ino, const struct fs_lock *lock);
-/* The process of @thread has lost a lock on the main file @ino, and has not unlocked it. */
+/* The process of @thread has lost a lock on the main file @ino, or on any if that is 0, and has not
+ * unlocked it. */
 bool database_guard_has_lost(struct frontend *f, uint64_t ino, pid_t thread);
 
 #endif

@@ -33,7 +33,7 @@ struct locked {
     size_t next_taken;              /* the bucket at which locked_take() continues */
     _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
     _Atomic uint32_t retired_count; /* of entries of EVERYBODY */
-    _Atomic bool has_notices;       /* an entry has had LOCK_NOTICED */
+    _Atomic bool has_notices;       /* false: no entry is relied on */
     uint64_t ended;                 /* the sessions up to this one have */
     _Atomic uint64_t revocations;   /* counts the calls of locked_break() */
     struct takeover_mount *kept;    /* NULL: nobody comes after this daemon */
@@ -578,12 +578,29 @@ bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock 
     return false;
 }
 
+/* Also clears `has_notices`, so that this search ends with the last lost lock. */
+static bool has_any_lost_process(struct locked *l, bool (*has_thread)(pid_t, pid_t), pid_t thread)
+{
+    bool has_notices = false;
+    for (size_t i = 0; i < BUCKETS; i++) {
+        for (const struct entry *e = l->buckets[i]; e; e = e->next) {
+            if (is_relied_on(e) && has_thread((pid_t)e->is->lost_pid, thread))
+                return true;
+            has_notices |= is_relied_on(e);
+        }
+    }
+    atomic_store(&l->has_notices, has_notices);
+    return false;
+}
+
 bool locked_has_lost_process(struct locked *l, uint64_t ino, bool (*has_thread)(pid_t, pid_t),
                              pid_t thread)
 {
     if (!atomic_load(&l->has_notices))
         return false;
     LOCK_UNTIL_RETURN(l);
+    if (ino == 0)
+        return has_any_lost_process(l, has_thread, thread);
     for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
         if (is_relied_on(e) && has_thread((pid_t)e->is->lost_pid, thread))
             return true;

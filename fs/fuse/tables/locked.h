@@ -126,7 +126,7 @@ void locked_notice(struct locked *l, struct locked_key key, uint32_t pid, uint8_
 void locked_give_up(struct locked *l, uint64_t ino, uint64_t owner, uint8_t parts);
 /* The owner of @lock relies on a lost lock of @ino. */
 bool locked_relies_on_lost(struct locked *l, uint64_t ino, const struct fs_lock *lock);
-/* The process of @thread does. @has_thread must not wait. */
+/* The process of @thread does; with @ino 0, on one of any file. @has_thread must not wait. */
 bool locked_has_lost_process(struct locked *l, uint64_t ino, bool (*has_thread)(pid_t, pid_t),
                              pid_t thread);
 

@@ -239,6 +239,21 @@ def a_broken_lock_stays_in_effect_across_restarts(c):
 
 
 @test()
+def an_old_instance_cannot_open_the_journal_by_a_lookup_from_before_a_restart(c):
+    outages.need_takeover()
+    with Services() as services:
+        s = Succession(c, services, "truncate", "begun")
+        s.break_locks()
+        s.start_successor(OTHER)
+        c.check_equal()
+        path = "/proc/self/fd/%d" % s.old.process.call(os.open, s.path(HOME) + "-journal", os.O_PATH)
+        outages.restart(c, HOME)
+        check(s.old.process.errno(os.open, path, os.O_RDWR) == errno.EIO, "the old instance has opened the journal")
+        check(s.old.process.errno(os.open, s.path(HOME), os.O_RDWR) == 0, "it cannot open the main file")
+        s.check()
+
+
+@test()
 def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
     """After a restart, the daemon does not know how often the kernel has looked up each node ID of a file."""
     outages.need_takeover()
