@@ -100,6 +100,26 @@ def writes(v: Variant) -> Turn:
         return repeat(write)
 
 
+def mapped(v: Variant) -> Turn:
+    """Random overwrites of 100 bytes, each after a store into the same page of a shared mapping."""
+    with open(v.top + "/pages", "r+b", 0) as f, mmap.mmap(f.fileno(), 0) as pages:
+        def store_and_write() -> None:
+            offset = next(v.numbers) * 1021 % PAGES * len(PAGE)
+            pages[offset] ^= 1
+            os.pwrite(f.fileno(), PAGE[:100], offset + 100)
+        return repeat(store_and_write)
+
+
+def mapped_ro(v: Variant) -> Turn:
+    """Random overwrites of 4 KiB, each of which is then read through a mapping, as LMDB does."""
+    with open(v.top + "/pages", "r+b", 0) as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as pages:
+        def write_and_load() -> int:
+            offset = next(v.numbers) * 1021 % PAGES * len(PAGE)
+            os.pwrite(f.fileno(), PAGE, offset)
+            return pages[offset]
+        return repeat(write_and_load)
+
+
 def appends(v: Variant) -> Turn:
     """Appends of 100 bytes with fdatasync."""
     with open(v.top + "/log", "ab", 0) as f:
@@ -187,6 +207,7 @@ def copies(v: Variant) -> Turn:
 
 WORKS: dict[str, Callable[[Variant], Turn]] = {
     **{work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,
-                                        creates, shared, parallel, locks, untars, large, aligned, copies)},
+                                        creates, shared, parallel, locks, untars, large, aligned, copies,
+                                        mapped, mapped_ro)},
     **{name: functools.partial(repeat_in_wal, step) for name, (_, step, _) in wal.ROWS.items()},
 }
