@@ -519,12 +519,12 @@ bool caller_lacks_flock(pid_t thread, uint64_t ino)
  * instance. A scan can miss that of a loop which is just beginning, so it is repeated. */
 bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
 {
-    if (rings == RINGS_ALL)
+    if (rings == RINGS_ANYWHERE)
         return find_descriptor(thread, INT_MAX, &(struct search){.path = RING_PATH}) >= 0;
     for (int scans = 0; scans < 3; scans++) {
         struct ring_count count = {0};
         (void)find_descriptor(thread, 256, &(struct search){.count = &count});
-        if (!count.has_libuv)
+        if (rings == RINGS_ALL || !count.has_libuv)
             return count.rings > 0;
         if (count.rings <= count.epolls)
             return false;

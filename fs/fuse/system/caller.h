@@ -79,10 +79,10 @@ bool caller_only_lists(pid_t thread);
 /* @thread has died, and the kernel writes its core. False also where nobody can tell. */
 bool caller_dumps_core(pid_t thread);
 
-/* The process of @thread has an io_uring instance. RINGS_FOR_FILES searches only the first 256
- * descriptors, and omits the instances that libuv, and so every Node.js, seems to have created only
- * for epoll. */
-enum caller_rings { RINGS_ALL, RINGS_FOR_FILES };
+/* The process of @thread has an io_uring instance among its first 256 descriptors. RINGS_FOR_FILES
+ * omits those that libuv, and so every Node.js, seems to have created only for epoll.
+ * RINGS_ANYWHERE searches all descriptors. */
+enum caller_rings { RINGS_ALL, RINGS_FOR_FILES, RINGS_ANYWHERE };
 bool caller_has_io_uring(pid_t thread, enum caller_rings rings);
 /* CALLER_IO_ORDINARY: @thread waits in a system call that reads or writes without io_uring.
  * CALLER_IO_URING: it is in io_uring_enter(). Sets @offset to the call's explicit offset, or to

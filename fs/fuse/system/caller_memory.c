@@ -60,7 +60,7 @@ static const char *read_status(pid_t thread, const char *field, char head[STATUS
     return line ? line + strlen(field) : "";
 }
 
-static pid_t process_of(pid_t thread)
+pid_t caller_process_id(pid_t thread)
 {
     char head[STATUS_HEAD_SIZE];
     return (pid_t)strtol(read_status(thread, "\nTgid:\t", head), NULL, 10);
@@ -149,7 +149,7 @@ static bool may_read(pid_t thread)
     size_t count = 0;
     pthread_mutex_lock(&lock);
     const struct memory_read *r = abandoned;
-    for (pid_t process = r ? process_of(thread) : 0; r && r->process != process; r = r->next)
+    for (pid_t process = r ? caller_process_id(thread) : 0; r && r->process != process; r = r->next)
         count++;
     pthread_mutex_unlock(&lock);
     return !r && count < ABANDONED_MAX;
@@ -169,7 +169,7 @@ static bool run_read(struct memory_read *r)
     bool has_ended = r->has_ended;
     if (!has_ended) {
         r->is_abandoned = true;
-        r->process = process_of(r->thread);
+        r->process = caller_process_id(r->thread);
         LL_PREPEND(abandoned, r);
     }
     pthread_mutex_unlock(&lock);

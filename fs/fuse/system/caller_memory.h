@@ -13,5 +13,7 @@
 
 /* Copies the string at @address of @thread. @text is empty if it cannot be read. Any thread. */
 void caller_memory_read(pid_t thread, uint64_t address, char text[PATH_MAX]);
+/* The ID of the process of @thread, or 0. It does not wait for that process. */
+pid_t caller_process_id(pid_t thread);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/privileges.h"
 #include "base/scoped_lock.h"
 #include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/caller_memory.h"
 #include "fs/fuse/system/process.h"
 
 #define NO_OFFSET UINT64_MAX
@@ -39,18 +40,28 @@ void uring_guard_deinit(struct uring_guard *g)
     pthread_mutex_destroy(&g->lock);
 }
 
-bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns)
+/* Keeps the result in @results under the number @id, until the current second ends. */
+static bool search(_Atomic uint64_t results[URING_THREADS], pid_t id, pid_t thread,
+                   enum caller_rings rings, uint64_t now_ns)
 {
-    /* With O_DIRECT, uring_check() would not expose a ring that the search has missed. */
-    enum caller_rings rings = flags & O_DIRECT ? RINGS_ALL : RINGS_FOR_FILES;
-    _Atomic uint64_t *entry = &g->threads[(uint32_t)thread % URING_THREADS];
-    uint64_t key = now_ns / NS_PER_S << 34 | (uint64_t)(uint32_t)thread << 2 | rings << 1;
+    _Atomic uint64_t *entry = &results[(uint32_t)id % URING_THREADS];
+    uint64_t key = now_ns / NS_PER_S << 35 | (uint64_t)(uint32_t)id << 3 | rings << 1;
     uint64_t known = atomic_load(entry);
     if ((known & ~UINT64_C(1)) != key) {
         known = key | caller_has_io_uring(thread, rings);
         atomic_store(entry, known);
     }
     return known & 1;
+}
+
+/* With O_DIRECT, uring_check() would not expose a ring that the search has missed. The complete
+ * search is slow in a large process, so all threads of a process share it. */
+bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns)
+{
+    if (!(flags & O_DIRECT))
+        return search(g->threads, thread, thread, RINGS_FOR_FILES, now_ns);
+    return search(g->threads, thread, thread, RINGS_ALL, now_ns) ||
+           search(g->processes, caller_process_id(thread), thread, RINGS_ANYWHERE, now_ns);
 }
 
 static bool has_uring_on_stack(pid_t thread)

@@ -26,7 +26,8 @@ struct uring_guard {
     /* The descriptor number of the last refusal. io_uring repeats a refused read about 128 times,
      * which took 6 s with a search among 3,000 descriptors for each attempt. */
     _Atomic long refused_fd;
-    _Atomic uint64_t threads[URING_THREADS]; /* second << 34 | thread << 2 | rings << 1 | result */
+    /* The results of searches, as second << 35 | ID << 3 | rings << 1 | result. */
+    _Atomic uint64_t threads[URING_THREADS], processes[URING_THREADS];
 };
 
 void uring_guard_init(struct uring_guard *g);
