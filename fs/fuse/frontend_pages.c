@@ -119,11 +119,9 @@ static void extend(struct frontend *f, const struct fs_attr *attr, uint64_t epoc
 static void await_writebacks(struct frontend *f, const struct job *job)
 {
     struct overlap *o = &job->call->overlap;
-    bool awaits = f->kernel.copies_writeback && open_files_may_map(f->open_files, o->ino);
-    if (awaits)
+    if (f->kernel.copies_writeback && open_files_may_map(f->open_files, o->ino))
         f->caches.dropper.await_queue(f);
-    overlaps_on_dropped(&f->caches.overlaps, o);
-    while (awaits && overlaps_have_merged(&f->caches.overlaps, o) && !atomic_load(&f->stopping))
+    while (!overlaps_on_dropped(&f->caches.overlaps, o) && !atomic_load(&f->stopping))
         nanosleep(&(struct timespec){.tv_nsec = QUIET_POLL_NS}, NULL);
 }
 

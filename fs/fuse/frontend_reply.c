@@ -165,19 +165,6 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns)
     fuse_reply_entry(fuse, &(struct fuse_entry_param){.entry_timeout = lifetime_seconds(name_ns)});
 }
 
-/* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
-enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
-
-bool handle_is_synced(uint64_t handle)
-{
-    return handle & HANDLE_SYNCED;
-}
-
-bool handle_is_writable(uint64_t handle)
-{
-    return handle & HANDLE_WRITABLE;
-}
-
 uint64_t next_handle(const struct frontend *f, int flags)
 {
     uint64_t first = atomic_fetch_add(f->handles, HANDLE_KINDS) + 1;

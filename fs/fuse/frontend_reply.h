@@ -42,9 +42,20 @@ uint64_t next_handle(const struct frontend *f, int flags);
  * the request is sound, and has no reply yet. */
 bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
                     size_t size);
+
+/* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
+enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
+
 /* It was opened with O_SYNC or O_DSYNC, which the kernel tells with writes alone. */
-bool handle_is_synced(uint64_t handle);
-/* It was opened for writing. Valid only on a mount with the option `buffered`. */
-bool handle_is_writable(uint64_t handle);
+static inline bool handle_is_synced(uint64_t handle)
+{
+    return handle & HANDLE_SYNCED;
+}
+
+/* It was opened for writing, unless one of those versions has opened it. */
+static inline bool handle_is_writable(uint64_t handle)
+{
+    return handle & HANDLE_WRITABLE;
+}
 
 #endif

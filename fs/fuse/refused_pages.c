@@ -5,28 +5,23 @@
 #include "base/log.h"
 #include "fs/fuse/frontend_reply.h"
 
-static bool holds_lock(struct frontend *f, uint64_t ino, uint64_t handle)
-{
-    struct locked_fence locks = locked_look(f->locked, ino, handle);
-    return locks.is_locked && !locks.is_lost;
-}
-
 /* A refusal can arrive just before the news that its lock was revoked. */
 static bool find_loss(struct frontend *f, uint64_t ino, struct page_loss *loss)
 {
     if (!lost_pages_find(&f->lost_pages, ino, loss))
         return false;
-    bool has_ended = loss->locked_handle && !holds_lock(f, ino, loss->locked_handle);
+    bool has_ended = loss->needs_lock && !locked_has_valid(f->locked, ino);
     if (has_ended)
         lost_pages_forget(&f->lost_pages, ino);
     return !has_ended;
 }
 
 /* A fence discards the stores of a program that has a successor, and the successor must be able to
- * read the pages. But a program that still holds its lock on the file has no successor. */
+ * read the pages. But the programs of a host that still holds a lock on the file have none. The
+ * writeback does not show which of them has modified the pages. */
 void refused_pages_add(struct frontend *f, struct refused_writeback refused)
 {
-    if (refused.is_fenced && !holds_lock(f, refused.ino, refused.handle))
+    if (refused.is_fenced && !locked_has_valid(f->locked, refused.ino))
         return;
     if (locked_is_retired(f->locked, refused.ino, refused.handle)) /* no program uses its pages */
         return;
@@ -35,7 +30,7 @@ void refused_pages_add(struct frontend *f, struct refused_writeback refused)
     const struct page_loss loss = {.from = refused.offset,
                                    .to = refused.offset + refused.size,
                                    .last_handle = atomic_load(f->handles),
-                                   .locked_handle = refused.is_fenced ? refused.handle : 0};
+                                   .needs_lock = refused.is_fenced};
     if (!refused_pages_exist(f, refused.ino))
         log_event(LOG_WARN, "event=writeback_refused ino=%lu error=%d", refused.ino, refused.error);
     lost_pages_add(&f->lost_pages, refused.ino, loss);

@@ -572,7 +572,7 @@ static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offs
                                struct fuse_file_info *from_file, fuse_ino_t to, off_t to_offset,
                                struct fuse_file_info *to_file, size_t size, int flags)
 {
-    const struct frontend *f = fuse_req_userdata(fuse);
+    struct frontend *f = fuse_req_userdata(fuse);
     struct fs_command command = {
         .op = FS_COPY,
         .ino = to,
@@ -584,7 +584,8 @@ static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offs
     };
     if (flags != 0) {
         fuse_reply_err(fuse, EINVAL);
-    } else if (locked_look(f->locked, from, from_file->fh).is_lost) { /* as a read of it */
+    } else if (locked_look(f->locked, from, from_file->fh).is_lost || /* as a read of it */
+               refused_pages_fail_read(f, from, from_file->fh, true, command.from_offset, size)) {
         fuse_reply_err(fuse, EIO);
     } else {
         submit_copy(fuse, &command);

@@ -224,6 +224,15 @@ void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle)
     }
 }
 
+bool locked_has_valid(struct locked *l, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(l);
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (e->is->handle && e->is->epoch && !e->is->is_lost && e->is->owner != EVERYBODY)
+            return true;
+    return false;
+}
+
 bool locked_has_owner(struct locked *l, uint64_t ino, uint64_t owner)
 {
     LOCK_UNTIL_RETURN(l);

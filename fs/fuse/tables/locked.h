@@ -60,6 +60,8 @@ bool locked_is_told(struct locked *l, struct locked_key key);
 bool locked_has(struct locked *l, struct locked_key key);
 /* Nothing is held through @handle any more, but for what is being asked for. */
 void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle);
+/* A descriptor of @ino has been granted a lock, and is not known to have lost it. */
+bool locked_has_valid(struct locked *l, uint64_t ino);
 /* @owner may hold something of @ino. */
 bool locked_has_owner(struct locked *l, uint64_t ino, uint64_t owner);
 /* @owner closes a descriptor of @ino: forget it. False: there was nothing. */

@@ -38,11 +38,10 @@ void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
     struct lost_pages_memory *m = t->memory;
     struct lost_file *file = find(m, ino);
     if (file) {
-        file->loss =
-            (struct page_loss){.from = MIN(loss.from, file->loss.from),
-                               .to = MAX(loss.to, file->loss.to),
-                               .last_handle = loss.last_handle,
-                               .locked_handle = file->loss.locked_handle ? loss.locked_handle : 0};
+        file->loss = (struct page_loss){.from = MIN(loss.from, file->loss.from),
+                                        .to = MAX(loss.to, file->loss.to),
+                                        .last_handle = loss.last_handle,
+                                        .needs_lock = loss.needs_lock && file->loss.needs_lock};
         return;
     }
     file = find(m, 0);

@@ -15,9 +15,9 @@
 #include "fs/fuse/tables/open_files.h"
 
 struct page_loss {
-    uint64_t from, to;      /* the bytes from the first lost page to the last */
-    uint64_t last_handle;   /* the number of the newest descriptor at the time of the loss */
-    uint64_t locked_handle; /* unless it is 0, the loss ends with this descriptor's locks */
+    uint64_t from, to;    /* the bytes from the first lost page to the last */
+    uint64_t last_handle; /* the number of the newest descriptor at the time of the loss */
+    bool needs_lock;      /* the loss ends when this host has no lock on the file */
 };
 
 /* The part of the takeover state. Each entry belongs to an open file, and only the pages below

@@ -203,21 +203,16 @@ struct overlap *overlaps_remove(struct overlaps *t, struct overlap *o)
     return take_ready(t, bucket_of(o), o, NULL);
 }
 
-void overlaps_on_dropped(struct overlaps *t, struct overlap *o)
+bool overlaps_on_dropped(struct overlaps *t, struct overlap *o)
 {
     LOCK_UNTIL_RETURN(t);
     o->is_dropped = true;
-    if (o->kind == OVERLAP_DIRECT_WRITE && o->state == OVERLAP_APPLIED) /* for the next daemon */
-        set_current(o, o->from, o->to);
-}
-
-bool overlaps_have_merged(struct overlaps *t, const struct overlap *o)
-{
-    LOCK_UNTIL_RETURN(t);
     for (const struct overlap *e = t->buckets[bucket_of(o)]; e; e = e->next)
         if (e->is_merged && intersect(e, o))
-            return true;
-    return false;
+            return false;
+    if (o->kind == OVERLAP_DIRECT_WRITE && o->state == OVERLAP_APPLIED) /* for the next daemon */
+        set_current(o, o->from, o->to);
+    return true;
 }
 
 /* ---- reads ---- */

@@ -95,10 +95,9 @@ struct overlap *overlaps_on_resumed(struct overlaps *t);
 struct overlap *overlaps_on_applied(struct overlaps *t, struct overlap *o, uint64_t offset,
                                     struct current_pages *kept);
 struct overlap *overlaps_remove(struct overlaps *t, struct overlap *o);
-/* The kernel has no page from before the change @o any more. */
-void overlaps_on_dropped(struct overlaps *t, struct overlap *o);
-/* A writeback in progress may have received bytes of the change @o. */
-bool overlaps_have_merged(struct overlaps *t, const struct overlap *o);
+/* The kernel has no page from before the change @o any more. False: a writeback in progress may
+ * have received its bytes, and would need them again if it were resent. Repeat the call then. */
+bool overlaps_on_dropped(struct overlaps *t, struct overlap *o);
 
 /* Get this number before the data of a fill is read. */
 uint64_t overlaps_serial(const struct overlaps *t);

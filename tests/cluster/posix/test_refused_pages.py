@@ -42,6 +42,11 @@ def drop_pages():
     os.posix_fadvise(own["fd"], 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def copy(offset, path):
+    with open(path, "wb") as target:
+        os.copy_file_range(own["fd"], target.fileno(), PAGE, offset)
+
+
 def truncate(size):
     os.ftruncate(own["fd"], size)
 
@@ -89,6 +94,7 @@ def a_refused_page_fails_its_program_and_only_that_page(c):
         stored = b"kept".ljust(HOLE, b"x") + bytes(PAGE) + b"kept".ljust(SIZE - HOLE - PAGE, b"\0")
         check(read(c.mnt(2, "limited", "file")) == stored, "another host reads wrong data")
         check(kernel() < (6, 6) or read(path) == stored, "a new descriptor cannot read the stored data")
+        check(process.errno(copy, HOLE, c.mnt(1, "copy")) == errno.EIO, "a copy gets the older bytes")
         check_fails(process, HOLE)
         check(mapper(services, path).call(load, HOLE, 3) == bytes(3), "the next program cannot use the file")
     check(c.log(1).count("event=writeback_refused") == 1, "the loss is not logged once")
@@ -149,10 +155,13 @@ def a_program_that_keeps_its_lock_while_its_host_loses_the_quota_gets_no_older_p
     with Services() as services:
         process = mapper(services, c.mnt(1, "volume", "file"))
         process.call(lock)
+        latest = mapper(services, c.mnt(1, "volume", "file")) # the kernel uses this descriptor for the writeback
+        latest.call(lock)
         process.call(store, 0, b"new")
         quota("take", c.mnt(2, "volume"), "--force")
         check(process.errno(msync) in (errno.EROFS, errno.EIO), "the writeback is not refused")
         quota("take", c.mnt(1, "volume"), "--force")
+        check_fails(latest, 0)
         check_fails(process, 0)
 
 

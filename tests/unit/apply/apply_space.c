@@ -251,9 +251,12 @@ Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64
 {
     enum { CAPACITY = 64 * 4 * CHUNK_SIZE };
     setenv("PAXFS_UNFINISHED", "1", 1);
+    store_fixture_deinit(&f);
+    store_fixture_init_cluster(&f, 1);
+    file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     store_fixture_raise(&f, LEVEL_MAPPING_RESERVE - 1);
     cr_assert_eq(op_set_capacity(&f, CAPACITY).error, 0);
-    uint64_t end = SIZE;
+    uint64_t end = 0;
     while (op_write(&f, file, end, data, CHUNK_SIZE, 0).error == 0)
         end += CHUNK_SIZE;
     cr_assert_eq(op_truncate(&f, file, UINT64_C(2) * CAPACITY).error, 0);

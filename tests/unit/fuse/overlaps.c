@@ -52,9 +52,19 @@ Test(overlaps, a_writeback_waits_for_a_write_and_receives_its_bytes)
     cr_assert_not(overlaps_add(&table, &writeback));
     cr_assert_eq(overlaps_on_applied(&table, &direct, FROM, NULL), &writeback);
     expect_pages('w', FROM, TO);
-    cr_expect(overlaps_have_merged(&table, &direct));
+}
+
+Test(overlaps, the_next_daemon_merges_a_writeback_that_has_outlasted_the_drop)
+{
+    struct current_pages kept = {0};
+    cr_assert(overlaps_add(&table, &direct));
+    cr_assert_null(overlaps_on_applied(&table, &direct, FROM, &kept));
+    cr_assert(overlaps_add(&table, &writeback));
+    cr_expect_not(overlaps_on_dropped(&table, &direct));
+    cr_expect_eq(kept.bits[0], 0);
     cr_assert_null(overlaps_remove(&table, &writeback));
-    cr_expect_not(overlaps_have_merged(&table, &direct));
+    cr_expect(overlaps_on_dropped(&table, &direct));
+    cr_expect_eq(kept.bits[0], 3);
 }
 
 Test(overlaps, a_refused_write_changes_no_writeback)
@@ -127,7 +137,7 @@ Test(overlaps, zeroing_is_merged_until_its_drop)
     cr_assert(overlaps_add(&table, &writeback));
     expect_pages(0, FROM, SIZE);
     cr_assert_null(overlaps_remove(&table, &writeback));
-    overlaps_on_dropped(&table, &direct);
+    cr_assert(overlaps_on_dropped(&table, &direct));
     memset(pages, 'm', sizeof pages);
     cr_assert(overlaps_add(&table, &writeback));
     expect_pages('m', 0, 0);
