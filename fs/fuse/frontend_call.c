@@ -205,13 +205,27 @@ bool call_claim(struct call *c)
     return true;
 }
 
-void call_note_refusal(const struct call *c, int error, bool is_fenced)
+/* The early reply and the outcome can come in either order. The later one withdraws the loss. */
+static void withdraw_loss(struct call *c)
+{
+    if (atomic_exchange(&c->u.change.may_withdraw, true))
+        lost_pages_withdraw(&c->frontend->lost_pages, c->u.change.ino, c->u.change.loss);
+}
+
+void call_note_refusal(struct call *c, int error, bool is_fenced)
+{
+    if (!c->fence.is_writeback)
+        return;
+    c->u.change.loss = refused_pages_add(
+        c->frontend, (struct refused_writeback){c->u.change.ino, c->fence.handle, c->u.change.offset,
+                                                c->u.change.size, error, is_fenced});
+    withdraw_loss(c);
+}
+
+void call_note_late_success(struct call *c)
 {
     if (c->fence.is_writeback)
-        refused_pages_add(c->frontend,
-                          (struct refused_writeback){c->u.change.ino, c->fence.handle,
-                                                     c->u.change.offset, c->u.change.size, error,
-                                                     is_fenced});
+        withdraw_loss(c);
 }
 
 /* Claimed, and out of the list. Taken back before the answer: what its caller then does anew must

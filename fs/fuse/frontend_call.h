@@ -96,6 +96,8 @@ struct call {
             bool locks_no_page; /* a cached WRITE whose reply can wait for a drop */
             bool met_pages;     /* a direct WRITE that began while pages may have been modified */
             enum change_pages pages;
+            uint64_t loss;           /* of a refused writeback: the result of refused_pages_add() */
+            atomic_bool may_withdraw; /* that is recorded, or the writeback has been applied */
         } change;
         struct {
             struct fs_lock as;
@@ -141,7 +143,9 @@ void call_complete(struct call *c, int error);
 void call_discard(struct call *c, int error);
 /* @c is about to fail with the errno @error. If it is a writeback, its pages are lost
  * (fs/fuse/refused_pages.h). */
-void call_note_refusal(const struct call *c, int error, bool is_fenced);
+void call_note_refusal(struct call *c, int error, bool is_fenced);
+/* The change @c has been applied, but was answered early. If it is a writeback, nothing is lost. */
+void call_note_late_success(struct call *c);
 /* Hand the change of @c to the node. */
 void call_submit(struct call *c);
 

@@ -19,21 +19,21 @@ static bool find_loss(struct frontend *f, uint64_t ino, struct page_loss *loss)
 /* A fence discards the stores of a program that has a successor, and the successor must be able to
  * read the pages. But the programs of a host that still holds a lock on the file have none. The
  * writeback does not show which of them has modified the pages. */
-void refused_pages_add(struct frontend *f, struct refused_writeback refused)
+uint64_t refused_pages_add(struct frontend *f, struct refused_writeback refused)
 {
     if (refused.is_fenced && !locked_has_valid(f->locked, refused.ino))
-        return;
+        return 0;
     if (locked_is_retired(f->locked, refused.ino, refused.handle)) /* no program uses its pages */
-        return;
+        return 0;
     if (atomic_load(&f->stopping)) /* the table may belong to the next mount */
-        return;
+        return 0;
     const struct page_loss loss = {.from = refused.offset,
                                    .to = refused.offset + refused.size,
                                    .last_handle = atomic_load(f->handles),
                                    .needs_lock = refused.is_fenced};
     if (!refused_pages_exist(f, refused.ino))
         log_event(LOG_WARN, "event=writeback_refused ino=%lu error=%d", refused.ino, refused.error);
-    lost_pages_add(&f->lost_pages, refused.ino, loss);
+    return lost_pages_add(&f->lost_pages, refused.ino, loss);
 }
 
 bool refused_pages_fail_read(struct frontend *f, uint64_t ino, uint64_t handle, bool is_direct,

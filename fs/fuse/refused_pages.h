@@ -11,8 +11,8 @@ struct refused_writeback {
     bool is_fenced; /* by a fence or an exclusive quota */
 };
 
-/* Call this before the error is sent. */
-void refused_pages_add(struct frontend *f, struct refused_writeback refused);
+/* Call this before the error is sent. Returns the ID for lost_pages_withdraw(), or 0. */
+uint64_t refused_pages_add(struct frontend *f, struct refused_writeback refused);
 /* Whether a READ through @handle must fail. @is_direct: it does not fill pages. */
 bool refused_pages_fail_read(struct frontend *f, uint64_t ino, uint64_t handle, bool is_direct,
                              uint64_t offset, uint64_t size);

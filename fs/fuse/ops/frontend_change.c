@@ -84,6 +84,8 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (is_applied && holds_reply(c, outcome))
         return;
     bool is_awaited = call_claim(c);
+    if (is_applied && !is_awaited)
+        call_note_late_success(c);
     if (!is_applied && is_awaited)
         call_note_refusal(c, error ? EIO : outcome->error,
                           error == 0 && (outcome->error == EIO || outcome->error == EROFS));

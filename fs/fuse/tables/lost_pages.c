@@ -32,7 +32,7 @@ static struct lost_file *find(struct lost_pages_memory *m, uint64_t ino)
     return NULL;
 }
 
-void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
+uint64_t lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
 {
     LOCK_UNTIL_RETURN(t);
     struct lost_pages_memory *m = t->memory;
@@ -42,7 +42,8 @@ void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
                                         .to = MAX(loss.to, file->loss.to),
                                         .last_handle = loss.last_handle,
                                         .needs_lock = loss.needs_lock && file->loss.needs_lock};
-        return;
+        file->count++;
+        return file->id;
     }
     file = find(m, 0);
     bool extends = !file;
@@ -51,8 +52,26 @@ void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss)
         file = &m->files[m->end];
     }
     file->loss = loss;
+    file->id = ++m->last_id;
+    file->count = 1;
     file->ino = ino;
     m->end += extends;
+    return file->id;
+}
+
+static void remove_file(struct lost_pages_memory *m, struct lost_file *file)
+{
+    file->ino = 0;
+    while (m->end > 0 && m->files[m->end - 1].ino == 0)
+        m->end--;
+}
+
+void lost_pages_withdraw(struct lost_pages *t, uint64_t ino, uint64_t id)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct lost_file *file = find(t->memory, ino);
+    if (file && file->id == id && --file->count == 0)
+        remove_file(t->memory, file);
 }
 
 bool lost_pages_find(struct lost_pages *t, uint64_t ino, struct page_loss *loss)
@@ -74,9 +93,7 @@ void lost_pages_forget_from(struct lost_pages *t, uint64_t ino, uint64_t offset)
     LOCK_UNTIL_RETURN(t);
     struct lost_file *file = find(m, ino);
     if (file && offset <= file->loss.from)
-        file->ino = 0;
+        remove_file(m, file);
     else if (file)
         file->loss.to = MIN(file->loss.to, offset);
-    while (m->end > 0 && m->files[m->end - 1].ino == 0)
-        m->end--;
 }

@@ -24,9 +24,12 @@ struct page_loss {
  * `end` use memory. */
 struct lost_pages_memory {
     _Atomic uint32_t end;
+    uint64_t last_id;
     struct lost_file {
         _Atomic uint64_t ino; /* 0: the entry is free */
         struct page_loss loss;
+        uint64_t id;
+        uint64_t count; /* of the writebacks that are not known to have taken effect */
     } files[OPEN_FILES_SAVED_MAX];
 };
 
@@ -40,8 +43,10 @@ struct lost_pages {
 int lost_pages_init(struct lost_pages *t, struct lost_pages_memory *memory, bool resumes);
 void lost_pages_deinit(struct lost_pages *t);
 
-/* Extends an earlier loss of @ino. */
-void lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss);
+/* Adds one writeback to the loss of @ino. Returns the ID of that loss, which is not 0. */
+uint64_t lost_pages_add(struct lost_pages *t, uint64_t ino, struct page_loss loss);
+/* A writeback of the loss @id has taken effect after all. The loss ends if all of them have. */
+void lost_pages_withdraw(struct lost_pages *t, uint64_t ino, uint64_t id);
 /* Returns false if @ino has no lost pages. */
 bool lost_pages_find(struct lost_pages *t, uint64_t ino, struct page_loss *loss);
 /* The bytes of @ino from @offset on are not lost any more. */

@@ -2,7 +2,7 @@
 import contextlib, errno, fcntl, mmap, os, signal, sqlite3
 
 import outages
-from files import KIB, PAGE, read, write
+from files import KIB, PAGE, errno_of, read, write
 from full_disks import fill_completely, small
 from harness import PAXFS, Failed, check, run, test, wait_until
 from io_ways import call, libc
@@ -130,17 +130,34 @@ def a_truncation_removes_a_refused_page(c):
         check(read(path)[HOLE:HOLE + 5] == b"again", "the store is lost")
 
 
-@test()
-def a_page_whose_writeback_has_timed_out_is_lost_too(c):
+@contextlib.contextmanager
+def timed_out(c, meanwhile):
+    """Yields a process whose writeback has failed in an outage, during which @meanwhile was called."""
     c.mount_with(1, "timeo=1")
+    outages.paxfs(c, 1, "ahead", "off")
     write(c.mnt(1, "file"), b"old".ljust(PAGE))
     with Services() as services:
         process = mapper(services, c.mnt(1, "file"))
         process.call(store, 0, b"new")
         with outages.cut(c, 1):
-            wait_until(lambda: outages.paxfs(c, 1, "status", expect=None).code == 2, 10, "the host has no quorum")
             check(process.errno(msync) == errno.EIO, "the writeback does not time out")
-        wait_until(lambda: outages.paxfs(c, 1, "status", expect=None).code == 0, 20, "the host has returned")
+            meanwhile()
+        wait_until(lambda: not errno_of(write, c.mnt(1, "later"), b"x"), 20, "the host has returned")
+        yield process
+
+
+@test()
+def a_writeback_that_takes_effect_after_its_timeout_loses_nothing(c):
+    with timed_out(c, lambda: None) as process:
+        check(read(c.mnt(2, "file"))[:3] == b"new", "the writeback has not taken effect")
+        process.call(drop_pages)
+        check(process.call(load, 0, 3) == b"new", "the mapping has lost its store")
+
+
+@test()
+def a_writeback_that_has_timed_out_is_lost_if_the_daemon_crashes(c):
+    need_resend()
+    with timed_out(c, lambda: outages.crash_daemon(c, 1)) as process:
         check_fails(process, 0)
 
 
