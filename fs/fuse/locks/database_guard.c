@@ -192,6 +192,7 @@ static int error_of_retired(const struct fuse_in_header *in)
     const void *body = in + 1;
     switch (in->opcode) {
     case FUSE_OPEN:
+    case FUSE_READ: /* after EIO, SQLite would report that the database is corrupt */
         return ESTALE;
     case FUSE_GETATTR:
     case OPCODE_STATX:
@@ -202,7 +203,6 @@ static int error_of_retired(const struct fuse_in_header *in)
     case FUSE_SETLK:
     case FUSE_SETLKW:
         return ((const struct fuse_lk_in *)body)->lk.type == F_UNLCK ? 0 : EIO;
-    case FUSE_READ:
     case FUSE_WRITE:
     case FUSE_FALLOCATE:
     case FUSE_COPY_FILE_RANGE:
