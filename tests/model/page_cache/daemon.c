@@ -1,4 +1,4 @@
-/* The callers of the table: fs/fuse/frontend_pages.c, the store thread and the sweeps. A step ends
+/* The callers of the table: fs/fuse/frontend_pages.h, the store thread and the sweeps. A step ends
  * wherever they read the store or call the kernel. */
 #include <fcntl.h>
 #include <string.h>
