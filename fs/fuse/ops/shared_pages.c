@@ -152,11 +152,12 @@ bool shared_pages_repeat_copy(struct frontend *f, uint64_t ino)
     return open_files_may_map(f->open_files, ino) && pages_may_be_dirty(f->caches.pages, ino);
 }
 
-/* A mapping can fill and modify a page between the reply and the discard. The previous daemon may
- * have submitted a resent copy, which must then not follow the WRITE requests. */
+/* A mapping whose pages were dropped can fill and modify one between the reply and the discard. The
+ * previous daemon may have submitted a resent copy, which must not follow the WRITE requests. */
 bool shared_pages_forbid_copy(struct frontend *f, const struct fs_command *copy)
 {
     return !worker_self()->asked.is_repeat && open_files_may_map(f->open_files, copy->ino) &&
+           pages_are_used(f->caches.pages, copy->ino) &&
            (pages_may_be_dirty(f->caches.pages, copy->ino) || shares_page(copy));
 }
 
