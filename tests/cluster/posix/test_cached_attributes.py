@@ -7,6 +7,7 @@ from cached_files import MORE, NEW, OLD, Files, grow, readable
 from files import PAGE, as_user, mode_of, read
 from harness import check, test
 from io_ways import DESCRIPTORS, Buffer, Interfaces, open_as
+from kernels import system
 
 USER = 1000
 
@@ -31,9 +32,10 @@ def writes_go_to_the_right_place_after_another_host_has_changed_the_size(c):
                 os.close(fd)
 
 
-@test(shared=True)
+@test(up=False)
 def reads_end_at_the_size_that_another_host_has_set(c):
-    files = Files(c, "reads")
+    c.environment = lambda: system(c, uring_fails=1) # otherwise some kernels would get no "cached" descriptors
+    files = Files(c.up(), "reads")
     for name, perform in Interfaces().reads.items():
         for kind in DESCRIPTORS.keys() - {"write-only"}:
             for change, offset in (grow, 0), (grow, len(OLD)), (shrink, 0), (shrink, PAGE):
