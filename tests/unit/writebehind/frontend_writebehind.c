@@ -81,9 +81,27 @@ static void setup(void)
     cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
 }
 
+static _Atomic bool has_last_read_run;
+
+static void run_last_read(struct request *r, int error, struct store_reader *reader)
+{
+    (void)r, (void)error, (void)reader;
+    has_last_read_run = true;
+}
+
+/* The backend's thread replies to a read before it ends its view of the write buffer. */
+static void await_reads(void)
+{
+    static struct request last = {.run = run_last_read};
+    local_wait(backend, &last, WAIT_READ_INDEX);
+    while (!has_last_read_run)
+        sched_yield();
+}
+
 static void teardown(void)
 {
     frontend_stop(frontend);
+    await_reads();
     write_buffer_close(buffer);
     close(memory);
     local_backend_stop(backend);
