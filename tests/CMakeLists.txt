@@ -20,7 +20,7 @@ if(PAXFS_LIBFUZZER)
     list(APPEND code ${CMAKE_SOURCE_DIR}/consensus/${noun}.c)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
-    support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
+    support/fs_history.c support/random/reached.c support/store_fixture.c support/store_copy.c support/store_diff.c
     support/backup_files.c support/stub_copy.c support/tree_backup.c
     support/tree_snapshot_history.c)
   target_link_libraries(fuzz_support PUBLIC lmdb PkgConfig::XXHASH ${MSGPACK}
@@ -240,7 +240,7 @@ add_dependencies(next_paxfsd paxfs mount.paxfs)
 add_custom_target(cluster_tools DEPENDS volume_user store_edit volatile_disk next_paxfsd)
 foreach(program coherence differential fsx looks races)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${program}/*.c)
-  add_executable(${program} ${sources})
+  add_executable(${program} ${sources} support/random/reached.c)
   add_dependencies(cluster_tools ${program})
   target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_link_libraries(${program} PRIVATE base Threads::Threads PkgConfig::XXHASH)

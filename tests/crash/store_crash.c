@@ -213,9 +213,9 @@ static bool second_checkpoint(struct store_fixture *f, const char *step)
 static void init_installed(struct store_fixture *f, struct fs_history *h, bool is_light)
 {
     struct store_fixture donor;
-    store_fixture_init_cluster(&donor, 3);
+    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
     commit_batches(&donor, h, 20);
-    store_fixture_init_cluster_with(f, 3, is_light ? STORE_LIGHT : 0);
+    store_fixture_init_at_with(f, 3, LEVEL_FIRST, is_light ? STORE_LIGHT : 0);
     if (is_light)
         stub_copy_transfer(f, &donor);
     else
@@ -252,10 +252,10 @@ static void run_round(uint64_t round)
     struct prng prng = {seed + round * 7919};
     struct store_fixture f;
     if (round % 2) { /* with bodies (fs/store/records/body.h) */
-        store_fixture_init_cluster(&f, 1);
+        store_fixture_init_at(&f, 1, LEVEL_FIRST);
         store_fixture_raise(&f, LEVEL_FIFTH);
     } else {
-        store_fixture_init(&f);
+        store_fixture_init_at(&f, 0, LEVEL_FIRST);
     }
     fs_history_init(&h, prng_next(&prng));
     for (uint64_t i = prng_below(&prng, 3); i > 0; i--) { /* some life before */

@@ -35,7 +35,7 @@ static void make_stores(void)
     static struct tree_snapshot_history h;
     tree_snapshot_history_init(&h, 1);
     tree_snapshot_history_add_prelude(&h);
-    store_fixture_init_cluster(&donor, 1);
+    store_fixture_init_at(&donor, 1, LEVEL_FIRST);
     store_fixture_raise(&donor, LEVEL_SIXTH);
     store_diff_build_sums(&donor);
     store_fixture_init_blank(&receiver);

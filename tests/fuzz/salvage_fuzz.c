@@ -28,7 +28,7 @@ static void make_backups(uint32_t level, struct buffer files[FILES])
     static struct store_fixture f;
     struct tree_snapshot snapshots[FILES];
     fs_history_init(&h, 1);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, level);
     for (int file = FULL; file < FILES; file++) {
         for (int i = 0; i < 120; i++) {

@@ -35,7 +35,7 @@ static void make_snapshot(void)
 {
     static struct fs_history h;
     struct store_fixture donor;
-    store_fixture_init_cluster(&donor, 3);
+    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
     fs_history_init(&h, 1);
     for (int i = 0; i < COMMANDS; i++) {
         struct fs_command c = fs_history_next(&h);
@@ -47,7 +47,7 @@ static void make_snapshot(void)
     add_tree_snapshots(&donor);
     with_tree_snapshots = store_copy_of(donor.store);
     store_fixture_deinit(&donor);
-    store_fixture_init_cluster(&receiver, 3);
+    store_fixture_init_at(&receiver, 3, LEVEL_FIRST);
 }
 
 static void change(struct store_copy *c, const uint8_t *bytes, size_t size)

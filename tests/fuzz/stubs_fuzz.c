@@ -28,7 +28,7 @@ static void make_stream(void)
 {
     static struct tree_snapshot_history h;
     struct store_fixture donor;
-    store_fixture_init_cluster(&donor, 1);
+    store_fixture_init_at(&donor, 1, LEVEL_FIRST);
     store_fixture_raise(&donor, LEVEL_FINISHED);
     tree_snapshot_history_init(&h, 1);
     tree_snapshot_history_add_prelude(&h);

@@ -213,7 +213,7 @@ static void run(uint32_t level)
 {
     seed = test_seed();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     light_twin_attach(&f, seed);
     store_fixture_raise(&f, LEVEL_SECOND); /* as in the model, the root directory gets no date */
     store_fixture_raise(&f, level);

@@ -308,7 +308,7 @@ static void step(void)
 
 static void begin(struct store_fixture *of)
 {
-    store_fixture_init_cluster(of, 1);
+    store_fixture_init_at(of, 1, LEVEL_FIRST);
     store_fixture_raise(of, LEVEL_THIRD); /* at which a generation outlives an expired session */
     dir = made(op_mkdir(of, FS_ROOT_INO, "dir", 0755));
     for (uint64_t i = 0; i < FILES; i++) {

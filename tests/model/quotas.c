@@ -450,7 +450,7 @@ static void record(void *context, uint64_t slot, const struct command *command)
 
 static void set_up(struct store_fixture *fixture, uint64_t deletions_max)
 {
-    store_fixture_init_cluster(fixture, FIXTURE_HOSTS);
+    store_fixture_init_at(fixture, FIXTURE_HOSTS, LEVEL_FIRST);
     if (fixture == &f)
         light_twin_attach(&f, seed);
     for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)

@@ -424,7 +424,7 @@ static void begin(uint32_t level)
     if (access("/dev/shm", W_OK) == 0)
         setenv("TMPDIR", "/dev/shm", 0); /* each salvage syncs its store */
     fs_history_init(&history, seed);
-    store_fixture_init_cluster(&source, 1);
+    store_fixture_init_at(&source, 1, LEVEL_FIRST);
     store_fixture_raise(&source, level);
     file_count = 0;
 }

@@ -19,6 +19,11 @@
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 
+uint32_t test_level(uint32_t oldest)
+{
+    return getenv("PAXFS_OLDEST_LEVELS") ? oldest : level_known();
+}
+
 uint64_t store_fixture_time(uint64_t slot)
 {
     return TIME_START_NS + slot * 1000;
@@ -75,8 +80,7 @@ void store_fixture_init_with(struct store_fixture *f, unsigned flags)
 
 void store_fixture_init(struct store_fixture *f)
 {
-    store_fixture_init_blank(f);
-    store_fixture_session(f, 1, 1);
+    store_fixture_init_cluster(f, 1);
 }
 
 void store_fixture_begin_members(struct store_fixture *f, uint32_t count)
@@ -101,9 +105,22 @@ void store_fixture_init_cluster(struct store_fixture *f, uint32_t count)
 
 void store_fixture_init_cluster_with(struct store_fixture *f, uint32_t count, unsigned flags)
 {
+    store_fixture_init_at_with(f, count, test_level(LEVEL_FIRST), flags);
+}
+
+void store_fixture_init_at(struct store_fixture *f, uint32_t count, uint32_t level)
+{
+    store_fixture_init_at_with(f, count, level, 0);
+}
+
+void store_fixture_init_at_with(struct store_fixture *f, uint32_t count, uint32_t level,
+                                unsigned flags)
+{
     store_fixture_init_with(f, flags);
-    store_fixture_begin_members(f, count);
+    if (count > 0)
+        store_fixture_begin_members(f, count);
     store_fixture_session(f, 1, 1);
+    store_fixture_require(f, level);
 }
 
 void store_fixture_deinit(struct store_fixture *f)
@@ -264,6 +281,22 @@ void store_fixture_raise(struct store_fixture *f, uint32_t level)
     struct fs_command on = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
     outcome = store_fixture_apply(f, &on);
     ASSERT(outcome.error == 0 || outcome.error == EALREADY);
+}
+
+void store_fixture_require(struct store_fixture *f, uint32_t level)
+{
+    const struct membership *m = &f->store->membership;
+    if (level == LEVEL_FIRST || m->level >= level)
+        return;
+    uint64_t node = f->node, epoch = f->epoch, sequence = f->sequence;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (m->members[i].node != 0 && !session_find(f->store->sessions, m->members[i].node))
+            store_fixture_session(f, m->members[i].node, 1);
+    leave_host(f);
+    f->node = node;
+    f->epoch = epoch;
+    f->sequence = sequence;
+    store_fixture_raise(f, level);
 }
 
 struct fs_outcome store_fixture_apply(struct store_fixture *f, const struct fs_command *c)

@@ -3,6 +3,7 @@
 #ifndef SUPPORT_STORE_FIXTURE_H
 #define SUPPORT_STORE_FIXTURE_H
 
+#include "base/level.h"
 #include "fs/store/store.h"
 
 enum { FIXTURE_CHANGES_MAX = 64, FIXTURE_HOSTS = 3 };
@@ -35,11 +36,22 @@ struct store_fixture {
     void (*on_commit)(void);
 };
 
-/* A new store in a new directory; node 1 has opened a session in slot 1. */
-void store_fixture_init(struct store_fixture *f);
-/* ... that began with these members, nodes 1..@count. */
+/* The feature level for a test that is valid from the feature level @oldest on. It is the one that
+ * users run, except in the suite `oldest-levels`, which repeats the test at @oldest. */
+uint32_t test_level(uint32_t oldest);
+
+/* A new store in a new directory, with the members 1..@count, at test_level(LEVEL_FIRST). The
+ * fixture acts as node 1. @flags are enum store_flags. */
 void store_fixture_init_cluster(struct store_fixture *f, uint32_t count);
 void store_fixture_init_cluster_with(struct store_fixture *f, uint32_t count, unsigned flags);
+/* The same with one member. */
+void store_fixture_init(struct store_fixture *f);
+/* The same at @level: only for a test of an old feature level, or of the rise itself. At
+ * LEVEL_FIRST, only node 1 has a session, and @count may be 0. At higher levels, all members have
+ * one. */
+void store_fixture_init_at(struct store_fixture *f, uint32_t count, uint32_t level);
+void store_fixture_init_at_with(struct store_fixture *f, uint32_t count, uint32_t level,
+                                unsigned flags);
 /* One at slot 0: without a session, and members. */
 void store_fixture_init_blank(struct store_fixture *f);
 /* The same, with enum store_flags. */
@@ -74,6 +86,9 @@ void store_fixture_session_after(struct store_fixture *f, uint64_t node, uint64_
 void store_fixture_as(struct store_fixture *f, uint64_t node);
 /* The cluster rises to @level, which may be the one that is begun. */
 void store_fixture_raise(struct store_fixture *f, uint32_t level);
+/* The test needs at least @level. If the cluster is below it, open the members' missing sessions
+ * and rise to it. */
+void store_fixture_require(struct store_fixture *f, uint32_t level);
 /* The next command of this session in the next slot; a batch of its own unless one is open. */
 struct fs_outcome store_fixture_apply(struct store_fixture *f, const struct fs_command *c);
 /* Any bytes under any session. */

@@ -14,7 +14,7 @@ enum { CHAIN_MAX = 64 };
 
 void tree_backup_init_fixture(struct store_fixture *f)
 {
-    store_fixture_init_cluster(f, 1);
+    store_fixture_init_at(f, 1, LEVEL_FIRST);
     store_fixture_raise(f, LEVEL_SIXTH);
 }
 

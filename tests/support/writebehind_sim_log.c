@@ -30,7 +30,7 @@ bool sim_claims_files;
 
 static void begin_store(struct store_fixture *f, unsigned flags)
 {
-    store_fixture_init_cluster_with(f, 2, flags);
+    store_fixture_init_at_with(f, 2, LEVEL_FIRST, flags);
     store_fixture_as(f, SIM_OTHER);
     uint32_t level = sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH;
     store_fixture_raise(f, sim_claims_files ? LEVEL_FILE_CLAIMS : level);

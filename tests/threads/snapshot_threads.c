@@ -233,7 +233,7 @@ static void open_host(struct host *h, uint64_t node)
 {
     h->node = node;
     if (node == 1)
-        store_fixture_init_cluster(&h->fixture, HOSTS);
+        store_fixture_init_at(&h->fixture, HOSTS, LEVEL_FIRST);
     else
         store_fixture_init_with(&h->fixture, node == LIGHT_NODE ? STORE_LIGHT : 0);
     struct snapshot_send_edges send = {.context = h,

@@ -138,8 +138,8 @@ int main(void)
     ASSERT(s != NULL);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
-    store_fixture_init_cluster(&s->fixture, 3);
-    store_fixture_init_cluster(&s->donor, 3);
+    store_fixture_init_at(&s->fixture, 3, LEVEL_FIRST);
+    store_fixture_init_at(&s->donor, 3, LEVEL_FIRST);
     s->first = made(op_create(&s->fixture, FS_ROOT_INO, "first", 0644, 0));
     s->second = made(op_create(&s->fixture, FS_ROOT_INO, "second", 0644, 0));
     write_both(s, &s->fixture, 1);

@@ -18,7 +18,7 @@ static uint64_t file, dir;
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     dir = made(op_mkdir(&f, ROOT, "dir", 0755));
 }

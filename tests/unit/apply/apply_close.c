@@ -31,7 +31,7 @@ static bool is_listed(uint64_t ino, uint64_t node)
 /* Node 1 wants close events, and node 2 has written the file. */
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     store_fixture_as(&f, 2);
     store_fixture_as(&f, 3);
     store_fixture_raise(&f, LEVEL_FOURTEENTH);

@@ -14,7 +14,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
 }
 
 static void teardown(void)

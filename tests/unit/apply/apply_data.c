@@ -17,7 +17,7 @@ static uint8_t data[WRITE_SIZE_MAX], back[4 * WRITE_SIZE_MAX];
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)(i * 7 + i / 4096 + 1);
@@ -138,7 +138,7 @@ Test(apply_data, only_regular_files_are_written)
 Test(apply_data, pages_of_a_mapping_do_not_extend_the_file_from_feature_level_7_on)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     store_fixture_raise(&f, LEVEL_SIXTH);
     cr_expect_eq(op_write(&f, file, 0, "0123", 4, FS_WRITE_MAPPED).attr.size, 4);

@@ -17,7 +17,7 @@ static uint64_t first, second, data, last_id;
 
 static void setup_at(uint32_t level)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     first = made(op_create(&f, FS_ROOT_INO, "first", 0644, 0));
     second = made(op_create(&f, FS_ROOT_INO, "second", 0644, 0));
     data = made(op_create(&f, FS_ROOT_INO, "data", 0644, 0));

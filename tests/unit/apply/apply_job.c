@@ -20,7 +20,7 @@ static struct job_record record;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_TWELFTH);
     struct fs_command one_hourly = {
         .op = FS_SNAPSHOT_SCHEDULE, .data = "\1\0\0\0\0\0\0", .data_size = 8};

@@ -18,7 +18,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     for (uint64_t node = 3; node >= 1; node--)
         store_fixture_session(&f, node, 7);
 }
@@ -96,7 +96,7 @@ Test(apply_level, does_not_rise_until_every_member_has_a_session)
 Test(apply_level, a_refused_raise_has_the_effect_of_an_unknown_command)
 {
     struct store_fixture g;
-    store_fixture_init_cluster(&g, 3);
+    store_fixture_init_at(&g, 3, LEVEL_FIRST);
     for (uint64_t node = 3; node >= 1; node--)
         store_fixture_session(&g, node, 7);
     uint8_t unknown[] = {FS_COMMAND_VERSION, 99};

@@ -16,7 +16,7 @@ static uint64_t file, other, last_id;
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     other = made(op_create(&f, FS_ROOT_INO, "other", 0644, 0));
     for (uint64_t node = 2; node <= 3; node++)

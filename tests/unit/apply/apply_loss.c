@@ -14,7 +14,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_session(&f, 1, 7);
 }
 

@@ -13,7 +13,7 @@ static uint64_t file;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_FOURTEENTH);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
 }

@@ -13,7 +13,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
 }
 
 static void teardown(void)
@@ -62,7 +62,7 @@ static void let_join(void)
 Test(apply_member, a_cluster_begins_with_its_members_and_no_slot)
 {
     struct store_fixture g;
-    store_fixture_init_cluster(&g, 3);
+    store_fixture_init_at(&g, 3, LEVEL_FIRST);
     struct membership m = members();
     cr_expect_eq(m.version, 1);
     cr_expect_eq(store_membership_version(f.store), 1);
@@ -78,7 +78,7 @@ Test(apply_member, a_cluster_begins_with_its_members_and_no_slot)
 Test(apply_member, the_members_are_part_of_the_digest)
 {
     struct store_fixture g;
-    store_fixture_init_cluster(&g, 2);
+    store_fixture_init_at(&g, 2, LEVEL_FIRST);
     cr_expect_not(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
     store_fixture_deinit(&g);
 }
@@ -240,7 +240,7 @@ Test(apply_member, the_members_survive_a_restart)
 Test(apply_member, a_state_without_members_stays_without)
 {
     struct store_fixture g;
-    store_fixture_init(&g);
+    store_fixture_init_at(&g, 0, LEVEL_FIRST);
     expect_verdict(op_invite(&g, "new", 1, DAY, true, 0), MEMBERSHIP_UNKNOWN);
     expect_verdict(op_remove(&g, 1), MEMBERSHIP_UNKNOWN);
     struct membership m;
@@ -420,7 +420,7 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                     .data = secret,
                                     .data_size = sizeof secret};
     store_fixture_deinit(&f);
-    store_fixture_init_cluster(&f, 1); /* a rise needs a session of every member */
+    store_fixture_init_at(&f, 1, LEVEL_FIRST); /* a rise needs a session of every member */
     store_fixture_raise(&f, LEVEL_THIRTEENTH);
     cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
     expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_NOT_INVITED);

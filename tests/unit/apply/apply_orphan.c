@@ -13,7 +13,7 @@ static uint8_t data[WRITE_SIZE_MAX], back[2 * WRITE_SIZE_MAX];
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     memset(data, 'd', sizeof data);
 }
 

@@ -36,7 +36,7 @@ static uint64_t make_file(uint64_t parent, const char *name, size_t size)
 
 static void set_up(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_SIXTH);
     dir = make_dir(FS_ROOT_INO, "dir");
 }
@@ -94,7 +94,7 @@ static int append(uint64_t ino, size_t size)
 Test(apply_quota, is_no_command_below_its_feature_level)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_FIFTH);
     cr_expect_eq(set(FS_ROOT_INO, 0, 0).error, EINVAL);
     cr_expect(!has_quota_records());

@@ -72,7 +72,7 @@ static struct host_term *claims_of_host(uint64_t node)
 
 static void begin_cluster(uint32_t level)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     (void)as(NEW);
     store_fixture_raise(as(THIRD), level);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
@@ -454,7 +454,7 @@ Test(quota_bar, can_end_in_a_recovered_cluster)
 Test(quota_owner, of_the_root_directory_does_not_prevent_an_upgrade)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     (void)as(NEW);
     store_fixture_raise(as(THIRD), LEVEL_FOURTEENTH);
     cr_assert_eq(set_quota(FS_ROOT_INO), 0);

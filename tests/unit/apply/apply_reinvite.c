@@ -16,7 +16,7 @@ static struct member old;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     store_fixture_as(&f, 3);
     store_fixture_as(&f, 2);
     store_fixture_as(&f, 1);

@@ -16,7 +16,7 @@ static uint64_t a, sub, b, empty, file, other, inner;
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     a = made(op_mkdir(&f, ROOT, "a", 0755));
     sub = made(op_mkdir(&f, a, "sub", 0755));
     b = made(op_mkdir(&f, ROOT, "b", 0755));

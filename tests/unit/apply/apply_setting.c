@@ -28,7 +28,7 @@ Test(apply_setting, the_verdict_tells_whether_the_value_has_changed)
 {
     static struct store_fixture f;
     for (uint32_t level = LEVEL_CONDITIONS - 1; level <= LEVEL_CONDITIONS; level++) {
-        store_fixture_init_cluster(&f, 1);
+        store_fixture_init_at(&f, 1, LEVEL_FIRST);
         store_fixture_raise(&f, level);
         uint64_t dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
         for (size_t i = 0; i < ARRAY_COUNT(steps); i++) {

@@ -22,7 +22,7 @@ static uint8_t data[SIZE];
 
 static void setup_at(uint32_t level)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, level);
     memset(data, 7, sizeof data);
     file = made(op_create(&f, ROOT, "file", 0644, 0));

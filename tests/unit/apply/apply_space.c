@@ -32,7 +32,7 @@ static void leave(uint64_t bytes)
 
 static void set_up(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     memset(data, 7, sizeof data);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
@@ -203,7 +203,7 @@ Test(apply_space, what_does_not_grow_succeeds_where_more_is_used_than_there_may_
 Test(apply_space, all_of_it_comes_back)
 {
     tear_down();
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
     uint64_t empty = space();
     uint64_t a = made(op_create(&f, FS_ROOT_INO, "a", 0644, 0));
     uint64_t d = made(op_mkdir(&f, FS_ROOT_INO, "d", 0755));
@@ -252,7 +252,7 @@ Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64
     enum { CAPACITY = 64 * 4 * CHUNK_SIZE };
     setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_deinit(&f);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     store_fixture_raise(&f, LEVEL_MAPPING_RESERVE - 1);
     cr_assert_eq(op_set_capacity(&f, CAPACITY).error, 0);

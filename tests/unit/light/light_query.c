@@ -70,7 +70,7 @@ static void open_stores(uint64_t cells, uint64_t deletions_max)
 {
     struct store_fixture *const all[] = {&newest, &light, &abreast, &lagging};
     for (size_t i = 0; i < ARRAY_COUNT(all); i++) {
-        store_fixture_init_cluster_with(all[i], 2, all[i] == &light ? STORE_LIGHT : 0);
+        store_fixture_init_at_with(all[i], 2, LEVEL_FIRST, all[i] == &light ? STORE_LIGHT : 0);
         store_fixture_limit(all[i], deletions_max);
     }
     light.unstripped_node = OWN;

@@ -208,7 +208,7 @@ static uint64_t dir;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_FOURTEENTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     file_write = write_of(10);

@@ -120,9 +120,9 @@ static void setup(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof noise; i++)
         ((uint8_t *)&noise)[i] = (uint8_t)prng_next(&prng);
-    store_fixture_init_cluster(&donor, 1);
-    store_fixture_init_cluster_with(&follower, 1, STORE_LIGHT);
-    store_fixture_init_cluster_with(&receiver, 1, STORE_LIGHT);
+    store_fixture_init_at(&donor, 1, LEVEL_FIRST);
+    store_fixture_init_at_with(&follower, 1, LEVEL_FIRST, STORE_LIGHT);
+    store_fixture_init_at_with(&receiver, 1, LEVEL_FIRST, STORE_LIGHT);
     store_fixture_checkpoint(&receiver);
     donor.on_applied = follow;
     add_each_kind_of_record();
@@ -141,7 +141,7 @@ static void teardown(void)
 static void reset_receiver(unsigned flags)
 {
     store_fixture_deinit(&receiver);
-    store_fixture_init_cluster_with(&receiver, 1, flags);
+    store_fixture_init_at_with(&receiver, 1, LEVEL_FIRST, flags);
     store_fixture_checkpoint(&receiver);
 }
 

@@ -54,9 +54,9 @@ static void create_files(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof noise; i++)
         noise[i] = (uint8_t)prng_next(&prng);
-    store_fixture_init_cluster(&full, 1);
-    store_fixture_init_cluster(&second, 1);
-    store_fixture_init_cluster_with(&light, 1, STORE_LIGHT);
+    store_fixture_init_at(&full, 1, LEVEL_FIRST);
+    store_fixture_init_at(&second, 1, LEVEL_FIRST);
+    store_fixture_init_at_with(&light, 1, LEVEL_FIRST, STORE_LIGHT);
     full.on_applied = follow;
     store_fixture_raise(&full, LEVEL_FOURTEENTH - 1);
     large = made(op_create(&full, FS_ROOT_INO, "large", 0666, 0));

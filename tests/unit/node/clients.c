@@ -424,7 +424,7 @@ Test(clients, the_core_never_gets_more_than_it_keeps)
 Test(clients, a_snapshot_ends_what_it_says_was_applied_and_fences_what_never_will_be)
 {
     struct store_fixture f;
-    store_fixture_init(&f); /* node 1 has opened its session for life 1 */
+    store_fixture_init_at(&f, 0, LEVEL_FIRST); /* node 1 has opened its session for life 1 */
     begin(1, 1, f.epoch);
     struct ended e[3];
     struct command *commands[3], *anew;

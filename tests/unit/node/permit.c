@@ -66,7 +66,7 @@ Test(permit, is_checked_in_the_first_tick_after_a_snapshot)
 {
     struct host *h = &node.host;
     struct store_fixture fixture;
-    store_fixture_init(&fixture);
+    store_fixture_init_at(&fixture, 0, LEVEL_FIRST);
     h->store = fixture.store;
     h->history = history_new();
     const struct writebehind_edges edges = {.store = h->store};
@@ -95,7 +95,7 @@ Test(permit, a_request_waits_for_the_initial_choice_and_then_overrides_it)
 {
     struct host *h = &node.host;
     struct store_fixture fixture;
-    store_fixture_init(&fixture);
+    store_fixture_init_at(&fixture, 0, LEVEL_FIRST);
     h->store = fixture.store;
     h->driver = (struct driver *)&node; /* never used */
     const struct writebehind_edges edges = {.store = h->store};

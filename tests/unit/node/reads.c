@@ -35,7 +35,7 @@ static struct ended a, b;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&fixture, FIXTURE_HOSTS);
+    store_fixture_init_at(&fixture, FIXTURE_HOSTS, LEVEL_FIRST);
     pending = pending_new();
     cr_assert_not_null(pending);
     pending_applied(pending, fixture.slot);

@@ -62,7 +62,7 @@ static void setup(void)
 {
     char path[160];
     struct wal_recovered recovered;
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     store_fixture_session(&f, 2, 1);
     made(op_create(&f, ROOT, "stored", 0644, 0));
     store_fixture_checkpoint(&f);

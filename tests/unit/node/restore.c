@@ -61,7 +61,7 @@ static void setup(void)
     snprintf(base, sizeof base, "/tmp/paxfs_restore.XXXXXX");
     cr_assert(mkdtemp(base));
     snprintf(state, sizeof state, "%s/state", base);
-    store_fixture_init_cluster(&donor, 3);
+    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
     store_fixture_session(&donor, 2, 1);
     store_fixture_session(&donor, 3, 1);
     uint64_t ino = made(op_create(&donor, ROOT, "f", 0644, 0));

@@ -190,7 +190,7 @@ static void set_up_hosts(bool has_sums)
         if (has_sums)
             store_diff_init_fixture(&donors[i]);
         else
-            store_fixture_init_cluster(&donors[i], 3);
+            store_fixture_init_at(&donors[i], 3, LEVEL_FIRST);
         fill(&donors[i], 6);
         struct snapshot_send_edges edges = {.context = &donors[i],
                                             .export = export_donor,
@@ -349,7 +349,7 @@ Test(snapshot, a_blank_host_gets_the_whole_state)
 Test(snapshot, a_host_that_was_away_gets_a_newer_state)
 {
     store_fixture_deinit(&receiver);
-    store_fixture_init_cluster(&receiver, 3);
+    store_fixture_init_at(&receiver, 3, LEVEL_FIRST);
     fill(&receiver, 1);
     snapshot_receive_free(receive);
     begin_receiver();
@@ -734,7 +734,7 @@ static void setup_stubs(void)
     }
     snapshot_receive_free(receive);
     store_fixture_deinit(&receiver);
-    store_fixture_init_cluster_with(&receiver, 3, STORE_LIGHT);
+    store_fixture_init_at_with(&receiver, 3, LEVEL_FIRST, STORE_LIGHT);
     begin_receiver();
 }
 

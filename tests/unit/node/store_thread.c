@@ -99,7 +99,7 @@ static void start(const struct store_thread_bounds *bounds)
 static void setup(void)
 {
     store_fixture_init_blank(&f);
-    store_fixture_init_cluster(&donor, 3);
+    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
     pending = pending_new();
     cr_assert_not_null(pending);
     start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});

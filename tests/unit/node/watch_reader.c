@@ -27,7 +27,7 @@ static struct watch_log *history;
 
 static void start(uint32_t level)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     if (level > LEVEL_FIRST)
         store_fixture_raise(&f, level);
     history = watch_log_open(f.dir, CLUSTER, 4 * MIB);

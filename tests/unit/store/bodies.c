@@ -31,7 +31,7 @@ static void setup(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)prng_below(&prng, 256);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
 }
 
 static void teardown(void)
@@ -295,7 +295,7 @@ Test(bodies, a_copy_of_an_older_file_shares_them_too)
 /* A host whose store has large pages keeps whole values at level 5. */
 Test(bodies, the_digest_does_not_depend_on_the_layout)
 {
-    store_fixture_init_cluster(&other, 1);
+    store_fixture_init_at(&other, 1, LEVEL_FIRST);
     struct store_fixture *both[] = {&f, &other};
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         store_fixture_raise(both[i], LEVEL_FIFTH);
@@ -334,7 +334,7 @@ static int read_all(uint64_t ino)
 
 static uint64_t make_both(void)
 {
-    store_fixture_init_cluster(&other, 1);
+    store_fixture_init_at(&other, 1, LEVEL_FIRST);
     struct store_fixture *both[] = {&f, &other};
     uint64_t ino = 0;
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {

@@ -542,7 +542,7 @@ Test(diff, mostly_new_data_calls_for_a_full_copy)
 Test(diff, a_lower_feature_level_has_no_incremental_transfers)
 {
     store_fixture_deinit(&receiver);
-    store_fixture_init_cluster(&receiver, 1);
+    store_fixture_init_at(&receiver, 1, LEVEL_FIRST);
     store_fixture_raise(&receiver, LEVEL_FOURTH);
     cr_expect_not(diff_is_possible(receiver.store));
     cr_expect_eq(store_update_sums(receiver.store), 0);

@@ -55,7 +55,7 @@ static void expect_enospc_only_if_full(int (*call)(struct store *))
 
 Test(full_disk, creating_the_local_tables_reports_enospc)
 {
-    store_fixture_init_cluster(&f, FIXTURE_HOSTS);
+    store_fixture_init_at(&f, FIXTURE_HOSTS, LEVEL_FIRST);
     cr_assert_not(local_exists(f.store));
     f.store->membership.level = LEVEL_FIFTH;
     expect_enospc_only_if_full(store_begin);

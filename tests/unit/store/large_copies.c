@@ -24,7 +24,7 @@ static struct store_fixture f;
 static void setup(void)
 {
     static const uint8_t data[CHUNK_SIZE] = {1};
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_EIGHTH);
     uint64_t kept = made(op_create(&f, FS_ROOT_INO, "kept", 0644, 0));
     uint64_t deleted = made(op_create(&f, FS_ROOT_INO, "deleted", 0644, 0));

@@ -169,7 +169,7 @@ static void read_all(struct results *r)
 static void setup(void)
 {
     setenv("TMPDIR", "/dev/shm", 1);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_FIFTH);
     for (int i = 0; i < FILES; i++)
         inodes[i] = made(op_create(&f, ROOT, name_of(i), 0644, 0));

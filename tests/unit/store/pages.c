@@ -46,7 +46,7 @@ static void fill(void)
     char name[32];
     memset(data, 'x', sizeof data);
     setenv("TMPDIR", "/dev/shm", 1); /* thousands of starts, each with syncs */
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST);
     for (int i = 0; i < FILES; i++) {
         name_of(name, i);
         uint64_t ino = made(op_create(&f, ROOT, name, 0644, 0));

@@ -19,7 +19,7 @@ static struct pending *pending;
 static void setup(void)
 {
     struct store_fixture *f = &fixture;
-    store_fixture_init(f);
+    store_fixture_init_at(f, 0, LEVEL_FIRST);
     pending = pending_new();
     cr_assert_not_null(pending);
     at.x = made(op_create(f, FS_ROOT_INO, "x", 0644, 0));

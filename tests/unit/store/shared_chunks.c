@@ -52,7 +52,7 @@ static void begin(uint32_t level)
     struct prng random = {.state = 1};
     for (size_t i = 0; i < SIZE; i++)
         data[i] = (uint8_t)prng_below(&random, 256);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, level);
     store_fixture_init_blank(&other);
 }

@@ -15,7 +15,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init(&f);
+    store_fixture_init_at(&f, 0, LEVEL_FIRST);
 }
 
 static void teardown(void)
@@ -53,7 +53,7 @@ Test(store, nothing_on_the_disk_is_mapped_to_be_written)
 Test(store, two_that_applied_the_same_slots_have_one_digest)
 {
     struct store_fixture g;
-    store_fixture_init(&g);
+    store_fixture_init_at(&g, 0, LEVEL_FIRST);
     cr_expect(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
     op_create(&f, ROOT, "a", 0644, 0);
     cr_expect_not(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
@@ -487,7 +487,7 @@ Test(store, verify_tells_the_digest_after_its_slot_wherever_batches_end)
     cr_expect(digest.digest[0] == change.digest[0] && digest.digest[1] == change.digest[1]);
 
     struct store_fixture g;
-    store_fixture_init(&g);
+    store_fixture_init_at(&g, 0, LEVEL_FIRST);
     ino = made(op_create(&g, ROOT, "a", 0644, 0));
     op_write(&g, ino, 0, "data", 4, 0);
     store_fixture_begin(&g);

@@ -43,7 +43,7 @@ static void fill(uint8_t *bytes, size_t size, const char *words)
 /* The snapshot "old" has versions of every kind; "gone" is deleted, but not swept. */
 static void make_history(struct store_fixture *s)
 {
-    store_fixture_init_cluster(s, 1);
+    store_fixture_init_at(s, 1, LEVEL_FIRST);
     store_fixture_raise(s, LEVEL_SIXTH);
     dir = made(op_mkdir(s, ROOT, "dir", 0755));
     file = made(op_create(s, dir, "file", 0644, 0));

@@ -24,7 +24,7 @@ static uint8_t data[8 * CHUNK_SIZE];
 static void setup_at(uint32_t level)
 {
     memset(data, 'x', sizeof data);
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, level);
     dir = made(op_mkdir(&f, ROOT, "dir", 0755));
     file = made(op_create(&f, dir, "file", 0644, 0));

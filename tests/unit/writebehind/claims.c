@@ -30,7 +30,7 @@ static void print_problem(void *context, const char *message)
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, FIXTURE_HOSTS);
+    store_fixture_init_at(&f, FIXTURE_HOSTS, LEVEL_FIRST);
     for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
         store_fixture_as(&f, node);
     store_fixture_raise(&f, LEVEL_THIRD);

@@ -15,7 +15,7 @@ static uint64_t dir, file, generation, used; /* `used`: the host's highest seque
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 2);
+    store_fixture_init_at(&f, 2, LEVEL_FIRST);
     store_fixture_as(&f, OTHER);
     store_fixture_as(&f, HOST);
     store_fixture_raise(&f, LEVEL_FOURTH);

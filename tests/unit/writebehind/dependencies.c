@@ -14,7 +14,7 @@ static uint64_t dir, file, other, generation;
 
 static void setup(void)
 {
-    store_fixture_init_cluster(&f, 1);
+    store_fixture_init_at(&f, 1, LEVEL_FIRST);
     store_fixture_raise(&f, LEVEL_FOURTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
