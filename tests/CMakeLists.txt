@@ -65,7 +65,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS seeds)
 file(STRINGS seeds kept_seeds REGEX "^[a-z0-9_]+ ")
 
 # The variable <kind>_<name>_ARGUMENTS, if set, holds the arguments of that program. The timeouts are long
-# because scripts/test gives some kinds only idle processor time.
+# because the programs share the processors with builds and with other suites.
 function(paxfs_tests kind)
   cmake_parse_arguments(ARG "CRITERION" "" "" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${kind}/*.c)
@@ -199,7 +199,7 @@ file(GLOB checks CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/structure/*.py)
 foreach(check IN LISTS checks)
   get_filename_component(stem ${check} NAME_WE)
   add_test(NAME structure_${stem} COMMAND ${check} ${CMAKE_BINARY_DIR})
-  set_tests_properties(structure_${stem} PROPERTIES LABELS unit)
+  set_tests_properties(structure_${stem} PROPERTIES LABELS structure)
 endforeach()
 # The generator preprocesses files that include lmdb.h.
 set_tests_properties(structure_reference PROPERTIES ENVIRONMENT "CPATH=${PAXFS_LMDB_SOURCE_DIR}")
@@ -209,7 +209,7 @@ file(GLOB selections CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/clus
 foreach(selection IN LISTS selections)
   add_test(NAME structure_selection_${selection}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only ${selection})
-  set_tests_properties(structure_selection_${selection} PROPERTIES LABELS unit)
+  set_tests_properties(structure_selection_${selection} PROPERTIES LABELS structure)
 endforeach()
 
 # Cluster tests use this tool to change the store of one host.

@@ -7,8 +7,6 @@ from harness import (MOUNT, PAXFS, PAXFSD, Failed, check, detach, mounts_below, 
 # Not /sbin/fs.d, where mount(8) looks too: on a remount it takes /sbin/mount.fuse first.
 HELPERS = ("/sbin/mount.paxfs", "/sbin/mount.fuse.paxfs")
 
-TIMED = True # run by themselves, but for those that say otherwise
-
 
 def line_of(directory):
     """(options, type, source) of the mount at a directory, or None."""
@@ -42,7 +40,7 @@ def fails_with(number, call, *arguments):
     raise Failed("%s%r went well" % (call.__name__, arguments))
 
 
-@test(nodes=1, alone=False)
+@test(nodes=1)
 def selinux_contexts_reach_the_kernel_only_if_selinux_is_enabled(c):
     """The helper sees a fake /sys/fs. strace shows its mount(2) call, and makes that call fail."""
     contexts = 'context="system_u:object_r:container_file_t:s0:c1,c2",rootcontext=u:r:t:s0'
@@ -63,7 +61,7 @@ def selinux_contexts_reach_the_kernel_only_if_selinux_is_enabled(c):
     os.mkdir(c.mnt(1, "d"))
 
 
-@test(shared=True)
+@test(shared=True, alone=True)
 def mount_8_finds_the_helper_and_umount_leaves_the_daemon(c):
     pid = c.pid(1)
     for link in HELPERS:
@@ -283,7 +281,7 @@ def a_busy_mount_is_not_unmounted_but_detached_on_request(c):
     check("/proc" in result.output, "%s" % result)
 
 
-@test(limit=60, alone=False)
+@test(limit=60)
 def a_mount_waits_for_a_daemon_that_reads_its_store_for_long(c):
     c.stop(1)
     programs = os.path.join(c.dir, "bin")
@@ -296,7 +294,7 @@ def a_mount_waits_for_a_daemon_that_reads_its_store_for_long(c):
     check(line_of(c.mnt(1)), "not mounted")
 
 
-@test(limit=60)
+@test(limit=60, alone=True)
 def a_mount_appears_without_a_majority_and_can_be_taken_away(c):
     for k in (1, 2, 3):
         c.kill(k)

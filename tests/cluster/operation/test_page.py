@@ -8,8 +8,6 @@ from reports import text_of
 
 SEEN_MAX_S = 3.0  # from the end of a node until the page of another one says so
 
-TIMED = True # run by itself
-
 
 @contextlib.contextmanager
 def changes(directory):
@@ -135,7 +133,7 @@ def the_status_page_shows_capacity_events_and_the_traffic_of_other_hosts(c):
         check(not page.errors, "the page's console: %s" % page.errors)
 
 
-@test(shared=True)
+@test(shared=True, alone=True)
 def the_status_page_shows_the_members_the_load_and_within_3_s_a_node_killed(c):
     origin = "http://%s/" % c.status(1)["http"]
     with Browser() as page:
@@ -164,7 +162,7 @@ def the_status_page_shows_the_members_the_load_and_within_3_s_a_node_killed(c):
         wait_until(lambda: text_of(page, "#word") == ["fine"], 15, "a cluster that is fine again")
 
 
-@test(up=False, alone=False)
+@test(up=False)
 def the_page_of_a_light_member_shows_its_cache(c):
     light_member.up(c)
     address = "127.0.0.1:%d" % free_port(1) # the browser reaches no other host

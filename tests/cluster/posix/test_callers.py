@@ -24,8 +24,6 @@ print("ready", flush=True)
 threads[0].join()
 """
 
-TIMED = True # run by itself
-
 
 def others(c, k):
     return [i for i in (1, 2, 3) if i != k]
@@ -91,7 +89,7 @@ def a_stop_signal_does_not_make_a_waiting_call_fail(c):
     check(wait_end(program, 20) == 0, "mkdir failed")
 
 
-@test()
+@test(alone=True)
 def thousands_of_calls_given_up_leave_a_mount_that_can_be_interrupted(c):
     leader = c.leader()
     files = [os.open(c.mnt(leader, str(i)), os.O_CREAT | os.O_WRONLY) for i in range(250)]

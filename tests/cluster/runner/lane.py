@@ -1,7 +1,7 @@
 """Runs groups of tests one after another, each with its cluster, and prints their results."""
 import contextlib, ctypes, functools, glob, os, shlex, tempfile, time, traceback
 
-import failure_report, harness, journal, keeper, seeds
+import documents, failure_report, harness, journal, keeper, seeds
 from catalog import CLUSTER, declared, full_name
 from child import Child
 
@@ -44,12 +44,13 @@ def run_on_cluster(function, cluster):
 class Sequence:
     """The tests of one process: a single test, or the steps of a file, which share the value of their `needs`."""
 
-    def __init__(self, module, functions, cluster):
-        self.module, self.functions, self.cluster = module, functions, cluster
+    def __init__(self, module, functions, cluster, results):
+        self.module, self.functions, self.cluster, self.results = module, functions, cluster, results
         self.context, self.arguments = contextlib.ExitStack(), None
 
     def run(self, function):
         seeds.begin(full_name(self.module, function).partition("@")[0], seeds.of(function))
+        documents.begin_test(self.results, full_name(self.module, function))
         if function.needs:
             self.run_with_needs(function)
         else:
@@ -145,7 +146,7 @@ class Lane:
         keeper.check_interrupt()
         self.cluster = self.cluster or harness.Cluster(tempfile.mkdtemp(prefix="c", dir=self.temp), functions[0].nodes)
         os.environ["PAXFS_TEST_DIR"] = os.path.dirname(self.cluster.dir)
-        sequence = Sequence(module, functions, self.cluster)
+        sequence = Sequence(module, functions, self.cluster, self.results)
         with Child([functools.partial(sequence.run, function) for function in functions], self.temp) as child:
             failures = sum(self.await_result(child, i, module, function) for i, function in enumerate(functions))
         if failures and self.options.keep:

@@ -1,6 +1,7 @@
 """The results of single tests in a file, so that an interrupted run can continue (scripts/journal.bash).
 
-Each line is "STATE NAME". The state is `planned` or one of the results below."""
+Each line is "STATE NAME". The state is `planned` or one of the results below. A line "read NAME DOCUMENT CHECKSUM"
+means that the test's result depends on that document."""
 import collections, os
 
 PASSED, SKIPPED = "passed", "skipped"
@@ -24,8 +25,14 @@ class Journal:
         return remaining, collections.Counter(self.earlier[name] for name in names if name in self.earlier)
 
     def add(self, name, result):
-        with open(self.path, "a") as f: # a single append, because other processes add results too
-            f.write("%s %s\n" % (result, name))
+        self.append(result, name)
+
+    def add_document(self, name, document, checksum):
+        self.append("read", name, document, checksum)
+
+    def append(self, *words):
+        with open(self.path, "a") as f: # a single write, because other processes add lines too
+            f.write(" ".join(words) + "\n")
 
 
 def read(path):
