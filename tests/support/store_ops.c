@@ -205,6 +205,7 @@ struct fs_outcome op_join(struct store_fixture *f, uint64_t node, uint8_t secret
     memset(bytes, secret, sizeof bytes);
     struct fs_command c = {
         .op = FS_JOIN,
+        .level = level_known(),
         .node = node,
         .name = name,
         .name_size = (uint32_t)strlen(name),

@@ -92,7 +92,7 @@ static uint64_t file, dir;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     dir = made(op_mkdir(&f, ROOT, "dir", 0755));
 }
@@ -163,7 +163,9 @@ Test(apply_acl, refusals)
     uint64_t link = made(op_symlink(&f, ROOT, "link", "file"));
     cr_expect_eq(set_acl(file, l, FS_ACL_DEFAULT).error, EACCES, "a default list of a file");
     cr_expect_eq(set_acl(link, l, 0).error, EOPNOTSUPP);
-    cr_expect_eq(set_acl(file, l, 4).error, EINVAL);
+    cr_expect_eq(set_acl(file, l, FS_ACL_AS_OWNER).error,
+                 store_level(f.store) < LEVEL_FOURTH ? EINVAL : 0);
+    cr_expect_eq(set_acl(file, l, FS_ACL_AS_OWNER << 1).error, EINVAL, "an unknown flag");
     cr_expect_eq(set_acl(file, LIST(OWNER, 7, OTHERS, 0), 0).error, EINVAL);
     cr_expect_eq(set_acl(999, l, 0).error, ESTALE);
 }

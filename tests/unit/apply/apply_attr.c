@@ -16,11 +16,16 @@ static struct store_fixture f;
 static uint64_t file, dir;
 #define ROOT FS_ROOT_INO
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init_at(&f, 1, level);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     dir = made(op_mkdir(&f, ROOT, "dir", 0755));
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_FIRST));
 }
 
 static void teardown(void)
@@ -107,8 +112,10 @@ Test(apply_attr, from_the_third_level_on_sgid_stays_only_for_who_is_of_the_group
         {.op = FS_SETATTR, .set = FS_SET_SIZE | FS_SET_KILL_PRIV},
         {.op = FS_SETATTR, .set = FS_SET_GID, .set_gid = 8},
     };
-    for (uint32_t level = LEVEL_FIRST; level <= LEVEL_SECOND; level++) {
-        f.store->membership.level = level;
+    teardown();
+    setup_at(LEVEL_FIRST);
+    for (uint32_t level = LEVEL_FIRST; level <= level_known(); level++) {
+        store_fixture_require(&f, level);
         for (size_t i = 0; i < 2 * ARRAY_COUNT(changes); i++) {
             struct fs_command c = changes[i / 2];
             bool is_of_group = i % 2;
@@ -226,11 +233,13 @@ Test(apply_attr, a_change_of_permissions_is_reported_alone)
 
 Test(apply_attr, a_previous_owner_may_only_clear_suid_and_sgid)
 {
+    teardown();
+    setup_at(LEVEL_THIRD);
     const uint32_t mode = FS_SET_MODE | FS_SET_AS_OWNER;
     struct fs_command c = {.op = FS_SETATTR, .ino = file, .uid = 4321, .set = mode, .mode = 0755};
     op_chmod(&f, file, 06755);
     cr_expect_eq(store_fixture_apply(&f, &c).error, EINVAL, "below its feature level");
-    f.store->membership.level = LEVEL_FOURTH;
+    store_fixture_raise(&f, test_level(LEVEL_FOURTH));
     cr_expect_eq(store_fixture_apply(&f, &c).error, 0);
     c.mode = 04755;
     cr_expect_eq(store_fixture_apply(&f, &c).error, EPERM);

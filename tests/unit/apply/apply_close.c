@@ -31,15 +31,10 @@ static bool is_listed(uint64_t ino, uint64_t node)
 /* Node 1 wants close events, and node 2 has written the file. */
 static void setup(void)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    store_fixture_as(&f, 2);
-    store_fixture_as(&f, 3);
-    store_fixture_raise(&f, LEVEL_FOURTEENTH);
-    store_fixture_as(&f, 1);
+    store_fixture_init_at(&f, 3, LEVEL_FOURTEENTH);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     cr_assert_eq(report(0, FS_CLOSE_WANTED), EINVAL);
-    store_fixture_raise(&f, LEVEL_CLOSE_EVENTS);
-    store_fixture_as(&f, 1);
+    store_fixture_raise(&f, test_level(LEVEL_CLOSE_EVENTS));
     made(op_write(&f, file, 0, "data", 4, 0));
     cr_assert_not(is_listed(file, 1));
     cr_assert_eq(report(0, FS_CLOSE_WANTED), 0);
@@ -84,7 +79,7 @@ Test(apply_close, the_record_of_a_freed_file_is_removed_even_without_an_audience
 Test(apply_close, a_host_keeps_its_files_open_when_it_rejoins)
 {
     const struct fs_command rejoin = {.op = FS_RETURN,
-                                      .level = LEVEL_CLOSE_EVENTS,
+                                      .level = store_level(f.store),
                                       .node = 10,
                                       .former = 2,
                                       .name = "n02",

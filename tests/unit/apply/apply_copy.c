@@ -14,7 +14,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
 }
 
 static void teardown(void)
@@ -56,6 +56,8 @@ Test(apply_tmpfile, is_a_file_without_a_name_that_can_get_one)
 
 Test(apply_tmpfile, is_freed_when_its_host_lets_go_whatever_others_do)
 {
+    teardown();
+    store_fixture_init_cluster(&f, 3);
     store_fixture_session(&f, 2, 1);
     uint64_t ino = made(tmpfile_in(ROOT));
     store_fixture_session(&f, 3, 1);

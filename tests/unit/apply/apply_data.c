@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "fs/store/chunk.h"
 #include "fs/store/stale.h"
 #include "tests/support/store_ops.h"
 
@@ -17,7 +18,7 @@ static uint8_t data[WRITE_SIZE_MAX], back[4 * WRITE_SIZE_MAX];
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)(i * 7 + i / 4096 + 1);
@@ -138,12 +139,11 @@ Test(apply_data, only_regular_files_are_written)
 Test(apply_data, pages_of_a_mapping_do_not_extend_the_file_from_feature_level_7_on)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
+    store_fixture_init_at(&f, 1, LEVEL_SIXTH);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
-    store_fixture_raise(&f, LEVEL_SIXTH);
     cr_expect_eq(op_write(&f, file, 0, "0123", 4, FS_WRITE_MAPPED).attr.size, 4);
     store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}); /* off */
-    store_fixture_raise(&f, LEVEL_SEVENTH);
+    store_fixture_raise(&f, test_level(LEVEL_SEVENTH));
     struct fs_outcome cut = op_write(&f, file, 2, "abcd", 4, FS_WRITE_MAPPED);
     cr_expect(cut.error == 0 && cut.offset == 2 && cut.attr.size == 4);
     for (uint64_t offset = 4; offset <= 2 * CHUNK_SIZE; offset *= 2) {
@@ -300,7 +300,7 @@ Test(apply_data, seek_finds_data_and_holes)
 Test(apply_data, a_read_gives_pieces_for_what_there_is_room_for)
 {
     op_write(&f, file, 0, data, 5 * CHUNK_SIZE, 0);
-    struct iovec iov[4];
+    struct iovec iov[CHUNK_PARTS_MAX + 1]; /* enough for any one chunk */
     int count = ARRAY_COUNT(iov);
     cr_assert_eq(store_read_begin(f.reader), 0);
     int64_t got = store_read(f.reader, file, 0, 5 * CHUNK_SIZE, iov, &count, NULL);

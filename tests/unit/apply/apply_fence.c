@@ -17,18 +17,15 @@ static uint64_t first, second, data, last_id;
 
 static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_at(&f, 3, level);
     first = made(op_create(&f, FS_ROOT_INO, "first", 0644, 0));
     second = made(op_create(&f, FS_ROOT_INO, "second", 0644, 0));
     data = made(op_create(&f, FS_ROOT_INO, "data", 0644, 0));
-    store_fixture_as(&f, NEW);
-    store_fixture_as(&f, THIRD);
-    store_fixture_raise(&f, level);
 }
 
 static void setup(void)
 {
-    setup_at(LEVEL_SEVENTH);
+    setup_at(test_level(LEVEL_SEVENTH));
 }
 
 static void setup_sixth(void)
@@ -38,7 +35,7 @@ static void setup_sixth(void)
 
 static void setup_eleventh(void)
 {
-    setup_at(LEVEL_ELEVENTH);
+    setup_at(test_level(LEVEL_ELEVENTH));
 }
 
 static void teardown(void)
@@ -267,8 +264,16 @@ Test(apply_fence, a_lock_that_fences_only_its_descriptor_ends_with_its_close)
     struct fs_command through = write_by(DATABASE);
     through.through = held.handle;
     cr_expect_eq(apply_as(OLD, through).error, EIO);
-    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    bool fences_file = store_level(f.store) >= LEVEL_ELEVENTH;
+    cr_expect_eq(write_error(OLD, DATABASE), fences_file ? EIO : 0);
+    struct fs_command elsewhere = write_by(DATABASE);
+    elsewhere.ino = first;
+    cr_expect_eq(apply_as(OLD, elsewhere).error, 0);
     apply_as(OLD, (struct fs_command){.op = FS_LOCK_DROP, .ino = data, .lock = held});
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    if (fences_file) /* a record protects the name while the other host holds its lock */
+        apply_as(NEW, (struct fs_command){
+                          .op = FS_LOCK_DROP, .ino = data, .lock = lock_of(STANDBY, data, 0)});
     cr_expect_eq(state_of(OLD, data), NO_RECORD);
 }
 
@@ -360,7 +365,7 @@ static void rejoin(uint64_t node)
 {
     const struct member m = member_of(OLD);
     const struct fs_command c = {.op = FS_RETURN,
-                                 .level = LEVEL_SEVENTH,
+                                 .level = store_level(f.store),
                                  .node = node,
                                  .former = OLD,
                                  .name = m.name,
@@ -447,7 +452,7 @@ Test(apply_fence_upgrade, the_upgrade_records_which_epochs_have_lost_their_locks
     expire(OLD);
     reopen(OLD);
     cr_assert_eq(apply_as(OLD, (struct fs_command){.op = FS_WORK_AHEAD}).error, 0);
-    store_fixture_raise(&f, LEVEL_SEVENTH); /* it turns write-behind on */
+    store_fixture_raise(&f, test_level(LEVEL_SEVENTH)); /* it turns write-behind on */
     cr_expect_eq(member_of(OLD).fences.freed_epoch, lost);
     cr_expect_eq(member_of(NEW).fences.freed_epoch, epoch_of(NEW) - 1);
 }
@@ -483,7 +488,8 @@ static void lose_lock_of_data(uint32_t flags)
 
 Test(apply_fence, below_level_11_a_lost_lock_does_not_fence_its_file_and_has_no_unit)
 {
-    store_fixture_raise(&f, LEVEL_TENTH);
+    teardown();
+    setup_at(LEVEL_TENTH);
     lose_lock_of_data(0);
     unlock(OLD, DATABASE, data, 0, 9);
     cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), 0);

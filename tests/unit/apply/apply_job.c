@@ -18,13 +18,17 @@
 static struct store_fixture f;
 static struct job_record record;
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_TWELFTH);
+    store_fixture_init_at(&f, 1, level);
     struct fs_command one_hourly = {
         .op = FS_SNAPSHOT_SCHEDULE, .data = "\1\0\0\0\0\0\0", .data_size = 8};
     cr_assert_eq(store_fixture_apply(&f, &one_hourly).error, 0);
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_TWELFTH));
 }
 
 static void teardown(void)
@@ -183,8 +187,10 @@ Test(apply_job, nested_restores_exclude_each_other_below_a_path_of_any_length)
     char outer[2 * JOB_PATH_MAX], inner[3 * JOB_PATH_MAX];
     snprintf(outer, sizeof outer, "/%0*d", JOB_PATH_MAX, 0);
     snprintf(inner, sizeof inner, "%s/inner", outer);
+    teardown();
+    setup_at(LEVEL_CONDITIONS - 1);
     cr_expect_eq(begin_beside(outer, inner), 0, "a finished feature level has changed");
-    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    store_fixture_raise(&f, test_level(LEVEL_CONDITIONS));
     for (int size = JOB_PATH_MAX - 10; size < JOB_PATH_MAX + 3; size++) {
         snprintf(outer, sizeof outer, "/%0*d", size, 0);
         snprintf(inner, sizeof inner, "%s/inner", outer);
@@ -200,7 +206,7 @@ Test(apply_job, a_truncated_path_displaces_a_similar_restore_but_does_not_comple
     char path[2 * JOB_PATH_MAX], other[2 * JOB_PATH_MAX];
     snprintf(path, sizeof path, "/%0*d/a", JOB_PATH_MAX, 0);
     snprintf(other, sizeof other, "/%0*d/b", JOB_PATH_MAX, 0);
-    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    store_fixture_require(&f, LEVEL_CONDITIONS);
     const struct job silent = {.token = 1, .host = "removed", .snapshot = create_hourly_after(0)};
     cr_assert_eq(step(JOB_BEGIN, path, silent), 0);
     cr_assert_eq(step(JOB_CHANGE, path, silent), 0);

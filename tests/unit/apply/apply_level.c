@@ -65,31 +65,33 @@ static void noops(uint64_t count)
 
 Test(apply_level, rises_once_each_member_is_ready_in_its_current_incarnation)
 {
+    const uint32_t level = test_level(LEVEL_SECOND);
     cr_expect_eq(members().level, LEVEL_FIRST);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 2)), EINVAL, "node 3 is not listed");
+    cr_expect_eq(error_of(raise_to(level, 2)), EINVAL, "node 3 is not listed");
     store_fixture_session(&f, 2, 8);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 3)), EINVAL,
+    cr_expect_eq(error_of(raise_to(level, 3)), EINVAL,
                  "node 2 has restarted, perhaps with an older version");
     cr_expect_eq(members().level, LEVEL_FIRST);
     cr_expect_eq(op_remove(&f, 2).verdict, MEMBERSHIP_DONE);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 3)), EINVAL, "the removed node still votes");
+    cr_expect_eq(error_of(raise_to(level, 3)), EINVAL, "the removed node still votes");
     noops(WINDOW);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 3)), 0);
-    cr_expect_eq(members().level, LEVEL_SECOND);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 3)), EINVAL, "the level is already reached");
+    cr_expect_eq(error_of(raise_to(level, 3)), 0);
+    cr_expect_eq(members().level, level);
+    cr_expect_eq(error_of(raise_to(level, 3)), EINVAL, "the level is already reached");
     cr_expect(store_fixture_is_sound(&f));
     store_fixture_checkpoint(&f);
     store_fixture_reopen(&f);
-    cr_expect_eq(members().level, LEVEL_SECOND);
+    cr_expect_eq(members().level, level);
 }
 
 Test(apply_level, does_not_rise_until_every_member_has_a_session)
 {
+    const uint32_t level = test_level(LEVEL_SECOND);
     op_invite(&f, "new", 1, DAY, true, 0);
     cr_expect_eq(op_join(&f, 4, 1, "new", "10.0.0.9:1").verdict, MEMBERSHIP_DONE);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 4)), EINVAL);
+    cr_expect_eq(error_of(raise_to(level, 4)), EINVAL);
     store_fixture_session(&f, 4, 7);
-    cr_expect_eq(error_of(raise_to(LEVEL_SECOND, 4)), 0);
+    cr_expect_eq(error_of(raise_to(level, 4)), 0);
 }
 
 /* Programs of feature level 1 do not know the operation. */
@@ -110,9 +112,18 @@ Test(apply_level, a_refused_raise_has_the_effect_of_an_unknown_command)
 
 Test(apply_level, a_host_with_an_older_version_cannot_join)
 {
-    cr_assert_eq(error_of(raise_to(LEVEL_SECOND, 3)), 0);
+    cr_assert_eq(error_of(raise_to(test_level(LEVEL_SECOND), 3)), 0);
     op_invite(&f, "new", 1, DAY, true, 0);
-    cr_expect_eq(op_join(&f, 9, 1, "new", "10.0.0.9:1").verdict, MEMBERSHIP_OUTDATED);
+    uint8_t secret[SECRET_SIZE];
+    memset(secret, 1, sizeof secret);
+    struct fs_command join = {.op = FS_JOIN,
+                              .node = 9,
+                              .name = "new",
+                              .name_size = 3,
+                              .address = "10.0.0.9:1",
+                              .address_size = 10,
+                              .data = secret,
+                              .data_size = sizeof secret};
     struct fs_command back = {.op = FS_RETURN,
                               .node = 10,
                               .former = 2,
@@ -120,8 +131,11 @@ Test(apply_level, a_host_with_an_older_version_cannot_join)
                               .name_size = 3,
                               .address = "10.0.0.2:7600",
                               .address_size = 13};
-    cr_expect_eq(store_fixture_apply(&f, &back).verdict, MEMBERSHIP_OUTDATED);
-    back.level = LEVEL_SECOND;
+    for (; back.level < members().level; join.level = ++back.level) {
+        cr_expect_eq(store_fixture_apply(&f, &join).verdict, MEMBERSHIP_OUTDATED);
+        cr_expect_eq(store_fixture_apply(&f, &back).verdict, MEMBERSHIP_OUTDATED);
+    }
+    cr_expect_eq(store_fixture_apply(&f, &join).verdict, MEMBERSHIP_DONE);
     cr_expect_eq(store_fixture_apply(&f, &back).verdict, MEMBERSHIP_DONE);
 }
 
@@ -140,6 +154,7 @@ Test(apply_level, a_store_of_an_unknown_level_is_kept_and_not_reported_corrupt)
     uint8_t bytes[256];
     struct command command = {.bytes = bytes, .node = 1, .epoch = f.epoch, .sequence = 1, .low = 1};
     struct store_applied result;
+    unsetenv("PAXFS_UNFINISHED");
     command.size = (uint32_t)fs_command_encode(&c, bytes, sizeof bytes);
     cr_assert_eq(store_begin(f.store), 0);
     cr_expect_eq(store_apply(f.store, f.slot + 1, 1, &command, &result, NULL, NULL),
@@ -183,7 +198,7 @@ Test(apply_level, the_time_is_set_back_to_the_clocks_exactly_once)
 {
     uint64_t now = store_fixture_time(1);
     cr_expect_eq(follow(now), EINVAL, "not a command of feature level 1");
-    cr_assert_eq(error_of(raise_to(LEVEL_SECOND, 3)), 0);
+    cr_assert_eq(error_of(raise_to(test_level(LEVEL_SECOND), 3)), 0);
     cr_expect_eq(follow(store_time_ns(f.store)), EALREADY);
 
     uint64_t ahead = time_after(now + DAY);
@@ -215,7 +230,7 @@ Test(apply_level, the_time_is_set_back_to_the_clocks_exactly_once)
 Test(apply_level, old_write_behind_changes_do_not_restore_the_time_in_small_steps)
 {
     uint64_t now = store_fixture_time(1);
-    store_fixture_raise(&f, LEVEL_FIFTEENTH);
+    store_fixture_raise(&f, test_level(LEVEL_FIFTEENTH));
     uint64_t dir = made(op_mkdir(&f, ROOT, "dir", 0777));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     (void)time_after(now + 10 * NS_PER_S);
@@ -239,7 +254,7 @@ Test(apply_level, old_write_behind_changes_do_not_restore_the_time_in_small_step
 Test(apply_level, an_invitation_keeps_its_lifetime_if_the_clock_command_is_delayed)
 {
     uint64_t now = store_fixture_time(1), late = now + 2 * DAY;
-    cr_assert_eq(error_of(raise_to(LEVEL_SECOND, 3)), 0);
+    cr_assert_eq(error_of(raise_to(test_level(LEVEL_SECOND), 3)), 0);
     time_after(now + 3 * DAY);
     op_invite(&f, "new", 1, DAY, true, 0);
     cr_expect_eq(follow(now), 0);

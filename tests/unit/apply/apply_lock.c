@@ -14,13 +14,16 @@
 static struct store_fixture f;
 static uint64_t file, other, last_id;
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init_at(&f, 3, level);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     other = made(op_create(&f, FS_ROOT_INO, "other", 0644, 0));
-    for (uint64_t node = 2; node <= 3; node++)
-        store_fixture_as(&f, node);
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_FIRST));
 }
 
 static void teardown(void)
@@ -239,10 +242,12 @@ Test(apply_lock, ends_with_the_session_of_its_host)
     uint64_t second = last_id;
     cr_assert_eq(op_expire(&f, 1, f.hosts[1].epoch, UINT64_MAX).error, 0);
     cr_expect(gave(2, first) && gave(3, second));
+    /* From LEVEL_SEVENTH on, an expiry frees no epoch: the locks become silent or revoked. */
+    uint64_t freed_epoch = store_level(f.store) < LEVEL_SEVENTH ? f.hosts[1].epoch : 0;
     bool is_told = false;
     for (uint32_t i = 0; i < f.change_count; i++)
         is_told |= f.changes[i].kind == FS_LOCKS_LOST && f.changes[i].node == 1 &&
-                   f.changes[i].nonce == f.hosts[1].epoch;
+                   f.changes[i].nonce == freed_epoch;
     cr_expect(is_told);
 
     store_fixture_session(&f, 2, 2); /* its daemon has started again */
@@ -292,8 +297,9 @@ static void fill(uint64_t ino, uint32_t count)
 static void expect_limit_of_one_file(uint32_t level, uint32_t limit)
 {
     uint64_t last = 2 * ((uint64_t)limit - 1);
+    teardown();
+    setup_at(level);
     fill(file, limit - 1);
-    f.store->membership.level = level;
     cr_expect_eq(lock_byte(1, file, last, 0).error, 0);
     cr_expect_eq(lock_byte(1, file, last + 2, 0).error, ENOLCK);
     cr_expect_eq(lock_byte(2, file, 0, X | WAIT).error, ENOLCK);
@@ -302,7 +308,7 @@ static void expect_limit_of_one_file(uint32_t level, uint32_t limit)
 
 Test(apply_lock, are_limited_to_8192_per_file)
 {
-    expect_limit_of_one_file(LEVEL_FOURTH, 8192);
+    expect_limit_of_one_file(test_level(LEVEL_FOURTH), 8192);
 }
 
 Test(apply_lock, are_limited_to_1024_per_file_at_the_third_level)
@@ -313,22 +319,27 @@ Test(apply_lock, are_limited_to_1024_per_file_at_the_third_level)
 static void expect_limit_of_all_files(uint32_t level, uint32_t limit)
 {
     enum { EACH = 1024 };
+    teardown();
+    setup_at(level);
     for (uint32_t n = 0; n < limit / EACH; n++) {
         char name[16];
         snprintf(name, sizeof name, "f%u", n);
         fill(made(op_create(&f, FS_ROOT_INO, name, 0644, 0)), EACH - (n == 0));
     }
-    f.store->membership.level = level;
     cr_expect_eq(lock_byte(1, file, 0, 0).error, 0);
     cr_expect_eq(lock_byte(1, other, 0, 0).error, ENOLCK);
     store_fixture_as(&f, 2);
     cr_assert_eq(op_expire(&f, 1, f.hosts[1].epoch, UINT64_MAX).error, 0);
+    if (level >= LEVEL_SEVENTH) {
+        cr_expect_eq(lock_byte(2, other, 0, X).error, ENOLCK, "silent locks count too");
+        store_fixture_session(&f, 1, 2);
+    }
     cr_expect_eq(lock_byte(2, other, 0, X).verdict, FS_LOCK_GRANTED);
 }
 
 Test(apply_lock, are_limited_to_32768_in_all)
 {
-    expect_limit_of_all_files(LEVEL_FOURTH, 32768);
+    expect_limit_of_all_files(test_level(LEVEL_FOURTH), 32768);
 }
 
 Test(apply_lock, are_limited_to_16384_in_all_at_the_third_level)
@@ -339,9 +350,10 @@ Test(apply_lock, are_limited_to_16384_in_all_at_the_third_level)
 Test(apply_lock, a_probe_waits_like_a_try_but_is_never_held)
 {
     const uint32_t probe = X | TRY | FS_LOCK_PROBE;
-    f.store->membership.level = LEVEL_THIRD;
+    teardown();
+    setup_at(LEVEL_THIRD);
     cr_expect_eq(lock(2, 5, file, probe), ERROR + EINVAL);
-    f.store->membership.level = LEVEL_FOURTH;
+    store_fixture_raise(&f, test_level(LEVEL_FOURTH));
     cr_expect_eq(lock(2, 5, file, probe), FS_LOCK_GRANTED);
     cr_assert_eq(lock(1, 5, file, X | FS_LOCK_OPEN_FILE), FS_LOCK_GRANTED);
     cr_expect_eq(lock(2, 5, file, probe), FS_LOCK_QUEUED);

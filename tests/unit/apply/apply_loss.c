@@ -12,10 +12,15 @@
 
 static struct store_fixture f;
 
+static void setup_at(uint32_t level)
+{
+    store_fixture_init_at(&f, 1, level);
+    store_fixture_session(&f, 1, 7);
+}
+
 static void setup(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_session(&f, 1, 7);
+    setup_at(test_level(LEVEL_FOURTH));
 }
 
 static void teardown(void)
@@ -53,7 +58,8 @@ static struct loss_list stored(void)
 
 Test(apply_loss, the_commands_do_not_exist_below_the_fourth_level)
 {
-    store_fixture_raise(&f, LEVEL_THIRD);
+    teardown();
+    setup_at(LEVEL_THIRD);
     cr_expect_eq(record("n1", 3), EINVAL);
     cr_expect_eq(acknowledge(f.slot), EINVAL);
     cr_expect_eq(stored().count, 0);
@@ -61,7 +67,6 @@ Test(apply_loss, the_commands_do_not_exist_below_the_fourth_level)
 
 Test(apply_loss, a_loss_is_recorded_once_even_after_its_acknowledgement)
 {
-    store_fixture_raise(&f, LEVEL_FOURTH);
     cr_expect_eq(record("n1", 3), 0);
     cr_expect_eq(record("n1", 3), EALREADY);
     struct loss loss = stored().losses[0];
@@ -77,7 +82,6 @@ Test(apply_loss, a_loss_is_recorded_once_even_after_its_acknowledgement)
 
 Test(apply_loss, an_acknowledgement_does_not_cover_a_later_loss)
 {
-    store_fixture_raise(&f, LEVEL_FOURTH);
     cr_expect_eq(record("n1", 3), 0);
     uint64_t seen = f.slot;
     cr_expect_eq(record("n2", 4), 0);
@@ -88,7 +92,6 @@ Test(apply_loss, an_acknowledgement_does_not_cover_a_later_loss)
 
 Test(apply_loss, a_full_list_drops_only_acknowledged_losses)
 {
-    store_fixture_raise(&f, LEVEL_FOURTH);
     for (uint64_t generation = 1; generation <= LOSSES_MAX; generation++)
         cr_assert_eq(record("n1", generation), 0);
     cr_expect_eq(record("n1", 100), EOVERFLOW);
@@ -104,7 +107,6 @@ Test(apply_loss, the_record_is_in_the_digest_passes_fsck_and_survives_a_restore)
 {
     struct membership members;
     struct store_fsck fsck = {0};
-    store_fixture_raise(&f, LEVEL_FOURTH);
     cr_assert_eq(record("n1", 3), 0);
     cr_expect(store_fixture_is_sound(&f));
     store_membership(f.store, &members);

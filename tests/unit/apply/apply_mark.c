@@ -11,11 +11,15 @@
 static struct store_fixture f;
 static uint64_t file;
 
+static void setup_at(uint32_t level)
+{
+    store_fixture_init_at(&f, 1, level);
+    file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
+}
+
 static void setup(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FOURTEENTH);
-    file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
+    setup_at(test_level(LEVEL_MARKS));
 }
 
 static void teardown(void)
@@ -33,6 +37,8 @@ static enum mark_kind kind_after(uint64_t hours)
 
 Test(apply_mark, the_previous_level_stores_no_mark)
 {
+    teardown();
+    setup_at(LEVEL_MARKS - 1);
     made(op_write(&f, file, 0, "line", 4, FS_WRITE_APPEND));
     made(op_truncate(&f, file, 1));
     cr_expect_eq(store_fixture_attr(&f, file).mark, 0);
@@ -40,7 +46,6 @@ Test(apply_mark, the_previous_level_stores_no_mark)
 
 Test(apply_mark, only_appends_and_truncations_mark_a_file_each_for_its_period)
 {
-    store_fixture_raise(&f, LEVEL_MARKS);
     made(op_truncate(&f, file, 0));
     made(op_write(&f, file, 0, "data", 4, 0));
     made(op_truncate(&f, file, 100));

@@ -13,7 +13,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
 }
 
 static void teardown(void)
@@ -62,6 +62,11 @@ static void let_join(void)
 Test(apply_member, a_cluster_begins_with_its_members_and_no_slot)
 {
     struct store_fixture g;
+    store_fixture_init_cluster(&g, 3);
+    cr_expect(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
+    store_fixture_deinit(&g);
+    store_fixture_deinit(&f);
+    store_fixture_init_at(&f, 3, LEVEL_FIRST); /* every cluster begins there */
     store_fixture_init_at(&g, 3, LEVEL_FIRST);
     struct membership m = members();
     cr_expect_eq(m.version, 1);
@@ -78,7 +83,7 @@ Test(apply_member, a_cluster_begins_with_its_members_and_no_slot)
 Test(apply_member, the_members_are_part_of_the_digest)
 {
     struct store_fixture g;
-    store_fixture_init_at(&g, 2, LEVEL_FIRST);
+    store_fixture_init_cluster(&g, 2);
     cr_expect_not(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
     store_fixture_deinit(&g);
 }
@@ -167,17 +172,17 @@ Test(apply_member, a_member_moves)
 {
     expect_verdict(op_set_address(&f, 2, "[fe80::2]:7600"), MEMBERSHIP_DONE);
     cr_expect_str_eq(member(2).address, "[fe80::2]:7600");
-    expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_ADDRESS_TAKEN);
+    expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"),
+                   members().level < LEVEL_TENTH ? MEMBERSHIP_ADDRESS_TAKEN : MEMBERSHIP_DONE);
     expect_verdict(op_set_address(&f, 77, "10.0.0.4:7600"), MEMBERSHIP_UNKNOWN);
 }
 
 Test(apply_member, from_level_10_a_member_that_has_the_new_address_gets_the_previous_one)
 {
-    for (uint64_t node = 2; node <= 3; node++)
-        store_fixture_session(&f, node, 1);
-    store_fixture_raise(&f, LEVEL_NINTH);
+    store_fixture_deinit(&f);
+    store_fixture_init_at(&f, 3, LEVEL_NINTH);
     expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_ADDRESS_TAKEN);
-    store_fixture_raise(&f, LEVEL_TENTH);
+    store_fixture_raise(&f, test_level(LEVEL_TENTH));
     expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_DONE);
     cr_expect_str_eq(member(2).address, "10.0.0.3:7600");
     cr_expect_str_eq(member(3).address, "10.0.0.2:7600");
@@ -205,14 +210,15 @@ Test(apply_member, a_retry_gets_the_same_answer)
 Test(apply_member, nobody_sees_a_change_before_its_commit_nor_after_its_abort)
 {
     struct store_digest before = store_fixture_digest(&f);
+    uint64_t version = store_membership_version(f.store), sequence = f.sequence;
     store_fixture_begin(&f);
     let_join();
     cr_expect_eq(member(9).node, 0);
-    cr_expect_eq(store_membership_version(f.store), 1);
+    cr_expect_eq(store_membership_version(f.store), version);
     store_abort(f.store);
     f.in_batch = false;
     f.slot = store_applied(f.store);
-    f.sequence = 0;
+    f.sequence = sequence;
     cr_expect_eq(member(9).node, 0);
     cr_expect(same_digest(store_fixture_digest(&f), before));
     let_join();
@@ -273,6 +279,14 @@ static enum session_verdict outcome_of(uint64_t node, uint64_t epoch, uint64_t s
     return verdict;
 }
 
+/* Starts again with only the members 1 and 2. Returns the last sequence number of node 1. */
+static uint64_t begin_with_two(void)
+{
+    store_fixture_deinit(&f);
+    store_fixture_init_cluster(&f, 2);
+    return f.sequence;
+}
+
 /* Be node @node with its session in @epoch again. */
 static void become(uint64_t node, uint64_t epoch, uint64_t sequence)
 {
@@ -283,11 +297,12 @@ static void become(uint64_t node, uint64_t epoch, uint64_t sequence)
 
 Test(apply_member, a_silent_session_ends_and_lets_go_of_its_files)
 {
-    uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0)); /* node 1: 1 */
+    const uint64_t used = begin_with_two();
+    uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0)); /* node 1: used + 1 */
     store_fixture_session(&f, 2, 1);
     made(op_create(&f, ROOT, "b", 0644, 0)); /* node 2: 1 */
     op_unlink(&f, ROOT, "a");                /* node 2: 2; 1 and 2 hold it */
-    cr_expect_eq(op_expire(&f, 1, 1, 1).error, 0);
+    cr_expect_eq(op_expire(&f, 1, 1, used + 1).error, 0);
     struct store_session sessions[SESSIONS_MAX];
     cr_assert_eq(list(sessions), 1);
     cr_expect(sessions[0].node == 2 && sessions[0].epoch == 1 && sessions[0].sequence == 3);
@@ -301,9 +316,10 @@ Test(apply_member, a_silent_session_ends_and_lets_go_of_its_files)
 
 Test(apply_member, an_ended_session_holds_nothing_that_is_orphaned_later)
 {
+    const uint64_t used = begin_with_two();
     uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0));
     store_fixture_session(&f, 2, 1);
-    op_expire(&f, 1, 1, 1);
+    op_expire(&f, 1, 1, used + 1);
     op_unlink(&f, ROOT, "a");
     op_forget(&f, ino);
     cr_expect_eq(store_fixture_attr(&f, ino).ino, 0);
@@ -311,38 +327,40 @@ Test(apply_member, an_ended_session_holds_nothing_that_is_orphaned_later)
 
 Test(apply_member, a_session_that_has_spoken_since_goes_on)
 {
+    const uint64_t used = begin_with_two();
     made(op_create(&f, ROOT, "a", 0644, 0));
     made(op_create(&f, ROOT, "b", 0644, 0));
     store_fixture_session(&f, 2, 1);
-    op_expire(&f, 1, 1, 1); /* it has applied 2 */
-    op_expire(&f, 1, 2, 9);
-    op_expire(&f, 7, 1, 9);
+    op_expire(&f, 1, 1, used + 1); /* it has applied one more */
+    op_expire(&f, 1, 2, used + 9);
+    op_expire(&f, 7, 1, used + 9);
     struct store_session sessions[SESSIONS_MAX];
     cr_expect_eq(list(sessions), 2);
-    become(1, 1, 2);
+    become(1, 1, used + 2);
     cr_expect_eq(op_create(&f, ROOT, "c", 0644, 0).error, 0);
     become(2, 1, 3);
-    op_expire(&f, 1, 1, 3);
+    op_expire(&f, 1, 1, used + 3);
     cr_expect_eq(list(sessions), 1);
 }
 
 Test(apply_member, an_ended_session_is_fenced_and_its_answers_stay_until_it_opens_anew)
 {
+    const uint64_t used = begin_with_two();
     uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0));
     store_fixture_session(&f, 2, 1);
-    op_expire(&f, 1, 1, 1);
+    op_expire(&f, 1, 1, used + 1);
     store_fixture_checkpoint(&f);
     store_fixture_reopen(&f);
     struct fs_outcome o;
-    cr_expect_eq(outcome_of(1, 1, 1, &o), SESSION_REPEATED);
+    cr_expect_eq(outcome_of(1, 1, used + 1, &o), SESSION_REPEATED);
     cr_expect_eq(o.attr.ino, ino);
-    cr_expect_eq(outcome_of(1, 1, 2, &o), SESSION_FENCED, "nothing applies any more");
+    cr_expect_eq(outcome_of(1, 1, used + 2, &o), SESSION_FENCED, "nothing applies any more");
     store_fixture_session(&f, 1, 1);
     cr_expect_eq(f.epoch, 1, "an open from before comes again");
     store_fixture_session_after(&f, 1, 1, 1);
     cr_expect_eq(f.epoch, 2, "the same life");
     cr_expect_eq(op_create(&f, ROOT, "b", 0644, 0).error, 0);
-    cr_expect_eq(outcome_of(1, 1, 2, &o), SESSION_FENCED);
+    cr_expect_eq(outcome_of(1, 1, used + 2, &o), SESSION_FENCED);
     cr_expect_eq(outcome_of(1, 2, 1, &o), SESSION_REPEATED);
     struct store_session sessions[SESSIONS_MAX];
     cr_expect_eq(list(sessions), 2);
@@ -352,12 +370,13 @@ Test(apply_member, an_ended_session_is_fenced_and_its_answers_stay_until_it_open
 Test(apply_member, sessions_of_those_who_left_make_room_for_those_who_come)
 {
     enum { FIRST = 100, LAST = FIRST + SESSIONS_MAX - 3, LEFT = 3, LEFT_TOO = 7 };
+    const uint64_t used = begin_with_two();
     store_fixture_session(&f, 2, 1); /* 1 and 2 are members */
     for (uint64_t node = LAST; node >= FIRST; node--)
         store_fixture_session(&f, node, 1);
     store_fixture_checkpoint(&f);
     store_fixture_reopen(&f); /* in another order */
-    become(1, 1, 0);
+    become(1, 1, used);
     cr_expect_eq(op_expire(&f, FIRST + LEFT_TOO, 1, 0).error, 0);
     cr_expect_eq(op_expire(&f, FIRST + LEFT, 1, 0).error, 0);
     cr_expect_eq(op_expire(&f, 2, 1, 0).error, 0);
@@ -378,24 +397,28 @@ Test(apply_member, sessions_of_those_who_left_make_room_for_those_who_come)
 
 Test(apply_member, what_became_of_a_command_is_told_as_of_the_snapshot)
 {
+    const uint64_t used = f.sequence;
     struct fs_outcome o;
-    cr_expect_eq(outcome_of(1, 1, 1, &o), SESSION_NEW);
+    cr_expect_eq(outcome_of(1, 1, used + 1, &o), SESSION_NEW);
     made(op_create(&f, ROOT, "a", 0644, 0));
     cr_expect_eq(op_mkdir(&f, ROOT, "a", 0755).error, EEXIST);
-    cr_expect_eq(outcome_of(1, 1, 2, &o), SESSION_REPEATED);
+    cr_expect_eq(outcome_of(1, 1, used + 2, &o), SESSION_REPEATED);
     cr_expect_eq(o.error, EEXIST);
-    cr_expect_eq(outcome_of(1, 1, 1, &o), SESSION_SETTLED, "the fixture settles each at once");
+    cr_expect_eq(outcome_of(1, 1, used + 1, &o), SESSION_SETTLED, "the fixture settles each at once");
     cr_expect_eq(outcome_of(1, 2, 1, &o), SESSION_NEW, "a later epoch");
     cr_expect_eq(outcome_of(5, 1, 1, &o), SESSION_NEW, "a later session");
-    cr_expect_eq(outcome_of(1, 1, 3, &o), SESSION_NEW);
-    cr_expect_eq(outcome_of(1, 1, 2, &o), SESSION_REPEATED, "asking changes nothing");
+    cr_expect_eq(outcome_of(1, 1, used + 3, &o), SESSION_NEW);
+    cr_expect_eq(outcome_of(1, 1, used + 2, &o), SESSION_REPEATED, "asking changes nothing");
 }
 
 Test(apply_member, whoever_is_silent_may_be_oneself)
 {
-    cr_expect_eq(op_expire(&f, 1, 1, 0).error, 0);
     struct store_session sessions[SESSIONS_MAX];
-    cr_expect_eq(list(sessions), 0);
+    int before = list(sessions);
+    cr_expect_eq(op_expire(&f, 1, 1, f.sequence).error, 0);
+    cr_expect_eq(list(sessions), before - 1);
+    for (int i = 0; i < before - 1; i++)
+        cr_expect_neq(sessions[i].node, 1);
     cr_expect(store_fixture_is_sound(&f));
 }
 
@@ -412,7 +435,7 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                 .flags = FS_INVITE_LIGHT};
     const struct fs_command join = {.op = FS_JOIN,
                                     .node = 9,
-                                    .level = LEVEL_FOURTEENTH,
+                                    .level = test_level(LEVEL_FOURTEENTH),
                                     .name = "web",
                                     .name_size = 3,
                                     .address = "10.0.0.9:1",
@@ -420,12 +443,11 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                     .data = secret,
                                     .data_size = sizeof secret};
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST); /* a rise needs a session of every member */
-    store_fixture_raise(&f, LEVEL_THIRTEENTH);
+    store_fixture_init_at(&f, 1, LEVEL_THIRTEENTH);
     cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
     expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_NOT_INVITED);
 
-    store_fixture_raise(&f, LEVEL_FOURTEENTH);
+    store_fixture_raise(&f, test_level(LEVEL_FOURTEENTH));
     invite.flags = FS_INVITE_LIGHT | FS_INVITE_VOTER;
     expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_LIGHT);
     invite.flags = FS_INVITE_LIGHT;

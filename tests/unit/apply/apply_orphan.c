@@ -13,7 +13,7 @@ static uint8_t data[WRITE_SIZE_MAX], back[2 * WRITE_SIZE_MAX];
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     memset(data, 'd', sizeof data);
 }
 
@@ -67,6 +67,8 @@ Test(apply_orphan, an_open_file_outlives_its_name)
 
 Test(apply_orphan, stays_until_every_session_has_forgotten_it)
 {
+    teardown();
+    store_fixture_init_cluster(&f, 3);
     uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0));
     store_fixture_session(&f, 2, 1);
     store_fixture_session(&f, 3, 1);
@@ -83,6 +85,8 @@ Test(apply_orphan, stays_until_every_session_has_forgotten_it)
 
 Test(apply_orphan, a_session_opened_anew_releases_what_its_former_life_held)
 {
+    teardown();
+    store_fixture_init_cluster(&f, 2);
     uint64_t one = made(op_create(&f, ROOT, "a", 0644, 0));
     uint64_t two = made(op_create(&f, ROOT, "b", 0644, 0));
     store_fixture_session(&f, 2, 1);

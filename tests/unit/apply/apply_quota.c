@@ -34,11 +34,16 @@ static uint64_t make_file(uint64_t parent, const char *name, size_t size)
     return ino;
 }
 
+static void set_up_with(uint32_t member_count)
+{
+    store_fixture_init_cluster(&f, member_count);
+    store_fixture_require(&f, LEVEL_SIXTH);
+    dir = make_dir(FS_ROOT_INO, "dir");
+}
+
 static void set_up(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_SIXTH);
-    dir = make_dir(FS_ROOT_INO, "dir");
+    set_up_with(1);
 }
 
 static void tear_down(void)
@@ -94,8 +99,7 @@ static int append(uint64_t ino, size_t size)
 Test(apply_quota, is_no_command_below_its_feature_level)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FIFTH);
+    store_fixture_init_at(&f, 1, LEVEL_FIFTH);
     cr_expect_eq(set(FS_ROOT_INO, 0, 0).error, EINVAL);
     cr_expect(!has_quota_records());
 }
@@ -346,6 +350,8 @@ Test(apply_quota, a_buffer_stays_within_its_grant_which_the_store_refills)
 
 Test(apply_quota, a_change_that_needs_granted_room_recalls_the_grant)
 {
+    tear_down();
+    set_up_with(2);
     uint64_t a = make_dir(dir, "a"), b = make_dir(dir, "b");
     uint64_t first = make_file(a, "file", 0), second = make_file(b, "file", 0);
     cr_assert_eq(set(dir, MIB, 0).error, 0);

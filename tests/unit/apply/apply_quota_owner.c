@@ -72,9 +72,7 @@ static struct host_term *claims_of_host(uint64_t node)
 
 static void begin_cluster(uint32_t level)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    (void)as(NEW);
-    store_fixture_raise(as(THIRD), level);
+    store_fixture_init_at(&f, 3, level);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
     file = make_file(dir, "file");
@@ -83,7 +81,7 @@ static void begin_cluster(uint32_t level)
 
 static void set_up(void)
 {
-    begin_cluster(LEVEL_EIGHTH);
+    begin_cluster(test_level(LEVEL_EIGHTH));
     cr_assert_eq(move(OLD, dir, FS_OWNER_TAKE), 0);
 }
 
@@ -384,7 +382,7 @@ static struct fs_command unbar_command(void)
 /* Host OLD is barred from `dir`, in which it had a claim, and has returned. */
 static void set_up_barred(void)
 {
-    begin_cluster(LEVEL_THIRTEENTH);
+    begin_cluster(test_level(LEVEL_THIRTEENTH));
     cr_assert(!set_quota(other) && !op_claim(as(OLD), dir).error);
     (void)op_expire(as(THIRD), OLD, 1, UINT64_MAX);
     cr_assert_eq(bar(NEW, dir, OLD), 0);
@@ -454,11 +452,9 @@ Test(quota_bar, can_end_in_a_recovered_cluster)
 Test(quota_owner, of_the_root_directory_does_not_prevent_an_upgrade)
 {
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    (void)as(NEW);
-    store_fixture_raise(as(THIRD), LEVEL_FOURTEENTH);
+    store_fixture_init_at(&f, 3, LEVEL_FOURTEENTH);
     cr_assert_eq(set_quota(FS_ROOT_INO), 0);
     cr_assert_eq(move(OLD, FS_ROOT_INO, FS_OWNER_TAKE), 0);
-    store_fixture_raise(as(THIRD), LEVEL_CONDITIONS);
-    cr_expect_eq(store_level(f.store), LEVEL_CONDITIONS);
+    store_fixture_raise(as(THIRD), test_level(LEVEL_CONDITIONS));
+    cr_expect_eq(store_level(f.store), test_level(LEVEL_CONDITIONS));
 }

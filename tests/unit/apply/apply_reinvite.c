@@ -16,11 +16,8 @@ static struct member old;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    store_fixture_as(&f, 3);
-    store_fixture_as(&f, 2);
-    store_fixture_as(&f, 1);
-    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    store_fixture_init_cluster(&f, 3);
+    store_fixture_require(&f, LEVEL_CONDITIONS);
     m = &f.store->membership;
     old = m->members[2];
 }
@@ -38,7 +35,7 @@ static uint32_t run(enum fs_op op, uint64_t node, uint8_t secret, uint64_t good_
     uint8_t bytes[SECRET_SIZE];
     memset(bytes, secret, sizeof bytes);
     struct fs_command c = {.op = op,
-                           .level = LEVEL_CONDITIONS,
+                           .level = m->level,
                            .node = node,
                            .name = old.name,
                            .name_size = (uint32_t)strlen(old.name),
@@ -133,7 +130,7 @@ Test(apply_reinvite, a_vacancy_is_stored_only_from_its_feature_level_on)
     replace_and_expire();
     cr_assert_eq(membership_decode(bytes, membership_encode(m, bytes), &copy), 0);
     cr_expect_not_null(membership_vacancy(&copy, old.name));
-    copy.level--;
+    copy.level = LEVEL_CONDITIONS - 1;
     cr_expect_eq(membership_decode(bytes, membership_encode(&copy, bytes), &copy), -EBADMSG);
 }
 

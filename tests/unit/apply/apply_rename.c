@@ -14,9 +14,9 @@ static struct store_fixture f;
 /* /a/ (with /a/sub/), /b/ (with /b/file), /empty/, /file, /other */
 static uint64_t a, sub, b, empty, file, other, inner;
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init_at(&f, 1, level);
     a = made(op_mkdir(&f, ROOT, "a", 0755));
     sub = made(op_mkdir(&f, a, "sub", 0755));
     b = made(op_mkdir(&f, ROOT, "b", 0755));
@@ -24,6 +24,11 @@ static void setup(void)
     empty = made(op_mkdir(&f, ROOT, "empty", 0755));
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     other = made(op_create(&f, ROOT, "other", 0644, 0));
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_FIRST));
 }
 
 static void teardown(void)
@@ -48,7 +53,7 @@ Test(apply_rename, refuses_what_linux_refuses)
         {"no such parent", 999, ROOT, "x", "x", 0, ESTALE},
         {"no such target parent", ROOT, 999, "file", "x", 0, ESTALE},
         {"both flags", ROOT, ROOT, "file", "x", RENAME_NOREPLACE | RENAME_EXCHANGE, EINVAL},
-        {"whiteout", ROOT, ROOT, "file", "x", RENAME_WHITEOUT, EINVAL},
+        {"an unknown flag", ROOT, ROOT, "file", "x", RENAME_WHITEOUT << 1, EINVAL},
         {"noreplace and exists", ROOT, ROOT, "file", "other", RENAME_NOREPLACE, EEXIST},
         {"noreplace of itself", ROOT, ROOT, "file", "file", RENAME_NOREPLACE, EEXIST},
         {"exchange with nothing", ROOT, ROOT, "file", "x", RENAME_EXCHANGE, ENOENT},
@@ -76,10 +81,13 @@ Test(apply_rename, refuses_what_linux_refuses)
 /* overlayfs asks for it, where a file of a lower layer is to stay hidden. */
 Test(apply_rename, leaves_a_whiteout_from_the_third_level_on)
 {
+    teardown();
+    setup_at(LEVEL_FIRST);
     const uint64_t targets[][2] = {{ROOT, 0}, {a, 0}, {ROOT, other}};
     const char *names[] = {"new", "new", "other"};
     cr_expect_eq(op_rename(&f, ROOT, "file", a, "x", RENAME_WHITEOUT).error, EINVAL);
-    f.store->membership.level = LEVEL_SECOND;
+    cr_expect_eq(f.change_count, 0);
+    store_fixture_raise(&f, test_level(LEVEL_SECOND));
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         uint64_t moved = made(op_create(&f, ROOT, "moved", 0644, 0));
         struct fs_outcome o =

@@ -27,9 +27,8 @@ static const struct {
 Test(apply_setting, the_verdict_tells_whether_the_value_has_changed)
 {
     static struct store_fixture f;
-    for (uint32_t level = LEVEL_CONDITIONS - 1; level <= LEVEL_CONDITIONS; level++) {
-        store_fixture_init_at(&f, 1, LEVEL_FIRST);
-        store_fixture_raise(&f, level);
+    for (uint32_t level = LEVEL_CONDITIONS - 1; level <= level_known(); level++) {
+        store_fixture_init_at(&f, 1, level);
         uint64_t dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
         for (size_t i = 0; i < ARRAY_COUNT(steps); i++) {
             struct fs_command c = steps[i].command;

@@ -22,8 +22,7 @@ static uint8_t data[SIZE];
 
 static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, level);
+    store_fixture_init_at(&f, 1, level);
     memset(data, 7, sizeof data);
     file = made(op_create(&f, ROOT, "file", 0644, 0));
     cr_assert_eq(op_write(&f, file, 0, data, SIZE, 0).error, 0);
@@ -31,7 +30,7 @@ static void setup_at(uint32_t level)
 
 static void setup(void)
 {
-    setup_at(LEVEL_SIXTH);
+    setup_at(test_level(LEVEL_SIXTH));
 }
 
 static void teardown(void)
@@ -199,7 +198,10 @@ Test(apply_snapshot, only_the_first_overwrite_of_a_chunk_takes_space)
     cr_expect_eq(space(), before + space_of_chunk(CHUNK_SIZE));
     cr_expect_eq(op_write(&f, file, 1, "y", 1, 0).error, 0);
     cr_expect_eq(op_write(&f, file, CHUNK_SIZE, "z", 1, 0).error, ENOSPC);
-    cr_expect_eq(op_truncate(&f, file, CHUNK_SIZE + 1).error, ENOSPC);
+    cr_expect_eq(op_truncate(&f, file, 2 * CHUNK_SIZE - 1).error, ENOSPC);
+    bool has_restore_reserve = store_level(f.store) >= LEVEL_EIGHTH; /* it pays for a small chunk */
+    cr_expect_eq(op_truncate(&f, file, CHUNK_SIZE + 1).error, has_restore_reserve ? 0 : ENOSPC);
+    cr_expect_leq(space(), f.store->meta.capacity);
     cr_expect_eq(op_truncate(&f, file, CHUNK_SIZE).error, 0);
 }
 
@@ -231,7 +233,8 @@ Test(apply_snapshot, a_file_is_restored_over_itself_and_after_its_deletion)
     cr_assert_eq(delete_snapshot("a"), 0);
     cr_expect_eq(copy_from(slot, file, restored).error, ESTALE);
     reap_all();
-    cr_expect_eq(space(), empty);
+    uint64_t references = store_level(f.store) >= LEVEL_EIGHTH ? SIZE / CHUNK_SIZE : 0;
+    cr_expect_eq(space(), empty + references * SPACE_REFERENCE);
     cr_expect_eq(store_fixture_read(&f, restored, found, SIZE), SIZE);
     cr_expect_arr_eq(found, data, SIZE);
 }
@@ -251,7 +254,7 @@ Test(apply_snapshot, the_newest_backup_is_recorded_from_the_eighth_level_on)
     named(FS_SNAPSHOT, "old", TREE_SNAPSHOT_MANUAL, 0);
     uint64_t slot = named(FS_SNAPSHOT, "new", TREE_SNAPSHOT_MANUAL, 0).offset;
     cr_expect_eq(fs_op_level(FS_SNAPSHOT_BACKED_UP), LEVEL_EIGHTH);
-    store_fixture_raise(&f, LEVEL_EIGHTH);
+    store_fixture_require(&f, LEVEL_EIGHTH);
     cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "none", TREE_SNAPSHOT_MANUAL, 0).error, ENOENT);
     cr_expect_eq(backup_slot(), 0);
     cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "new", TREE_SNAPSHOT_MANUAL, 0).error, 0);
@@ -264,10 +267,11 @@ Test(apply_snapshot, a_late_deletion_spares_a_new_snapshot_of_the_same_name)
 {
     const enum fs_op ops[] = {FS_SNAPSHOT_DELETE, FS_SNAPSHOT_EXPIRE};
     struct fs_command c = {.op = FS_SNAPSHOT_DELETE, .name = "s", .name_size = 1};
-    store_fixture_raise(&f, LEVEL_FOURTEENTH);
+    teardown();
+    setup_at(LEVEL_FOURTEENTH);
     c.slot = named(FS_SNAPSHOT, "s", TREE_SNAPSHOT_MANUAL, 0).offset;
     cr_expect_eq(store_fixture_apply(&f, &c).error, EINVAL);
-    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    store_fixture_raise(&f, test_level(LEVEL_CONDITIONS));
     for (size_t i = 0; i < ARRAY_COUNT(ops); i++) {
         c.op = ops[i];
         cr_expect_eq(store_fixture_apply(&f, &c).error, 0);

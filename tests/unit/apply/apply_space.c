@@ -32,7 +32,7 @@ static void leave(uint64_t bytes)
 
 static void set_up(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     memset(data, 7, sizeof data);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
@@ -108,7 +108,7 @@ static struct fs_outcome do_rename_longer(void)
 
 static struct fs_outcome do_rename_with_whiteout(void)
 {
-    f.store->membership.level = LEVEL_SECOND;
+    store_fixture_require(&f, LEVEL_SECOND);
     return op_rename(&f, FS_ROOT_INO, "file", dir, "new", RENAME_WHITEOUT);
 }
 
@@ -203,7 +203,7 @@ Test(apply_space, what_does_not_grow_succeeds_where_more_is_used_than_there_may_
 Test(apply_space, all_of_it_comes_back)
 {
     tear_down();
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     uint64_t empty = space();
     uint64_t a = made(op_create(&f, FS_ROOT_INO, "a", 0644, 0));
     uint64_t d = made(op_mkdir(&f, FS_ROOT_INO, "d", 0755));
@@ -252,9 +252,8 @@ Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64
     enum { CAPACITY = 64 * 4 * CHUNK_SIZE };
     setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
+    store_fixture_init_at(&f, 1, LEVEL_MAPPING_RESERVE - 1);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));
-    store_fixture_raise(&f, LEVEL_MAPPING_RESERVE - 1);
     cr_assert_eq(op_set_capacity(&f, CAPACITY).error, 0);
     uint64_t end = 0;
     while (op_write(&f, file, end, data, CHUNK_SIZE, 0).error == 0)
@@ -263,7 +262,7 @@ Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64
     cr_expect_eq(op_write(&f, file, end, data, CHUNK_SIZE, FS_WRITE_MAPPED).error, ENOSPC);
 
     store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}); /* off */
-    store_fixture_raise(&f, LEVEL_MAPPING_RESERVE);
+    store_fixture_raise(&f, test_level(LEVEL_MAPPING_RESERVE));
     cr_expect_eq(op_write(&f, file, end, data, CHUNK_SIZE, 0).error, ENOSPC);
     while (op_write(&f, file, end, data, CHUNK_SIZE, FS_WRITE_MAPPED).error == 0)
         end += CHUNK_SIZE;

@@ -424,8 +424,9 @@ Test(clients, the_core_never_gets_more_than_it_keeps)
 Test(clients, a_snapshot_ends_what_it_says_was_applied_and_fences_what_never_will_be)
 {
     struct store_fixture f;
-    store_fixture_init_at(&f, 0, LEVEL_FIRST); /* node 1 has opened its session for life 1 */
-    begin(1, 1, f.epoch);
+    store_fixture_init(&f);
+    store_fixture_session(&f, 1, 2); /* a session that has not used a sequence number */
+    begin(1, 2, f.epoch);
     struct ended e[3];
     struct command *commands[3], *anew;
     for (uint8_t i = 0; i < 3; i++) {
@@ -447,7 +448,7 @@ Test(clients, a_snapshot_ends_what_it_says_was_applied_and_fences_what_never_wil
     clients_on_installed(&clients, f.store);
     cr_expect_eq(e[0].times, 0);
     cr_expect(e[2].times == 1 && e[2].error == 0);
-    reopen_life(epoch + 1, 1);
+    reopen_life(epoch + 1, 2);
     expect_next(epoch + 1, 1, 0, &anew);
     cr_expect_eq(clients.former_count, 3, "the core still has them");
     for (int i = 0; i < 3; i++) { /* decided (again) */

@@ -53,7 +53,7 @@ static void keep(void *context, uint64_t slot, const struct command *command)
 /* A store with large files, most of which are deleted. */
 static void setup(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
+    store_fixture_init(&f);
     for (int i = 0; i < FILES; i++) {
         char name[16];
         snprintf(name, sizeof name, "f%d", i);

@@ -26,8 +26,8 @@ static void open_log(void)
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    for (int i = 0; i < 9; i++) {
+    store_fixture_init_cluster(&f, 3);
+    for (int i = 0; f.slot < 10; i++) {
         char name[2] = {(char)('a' + i), '\0'};
         cr_assert_eq(op_create(&f, ROOT, name, 0644, 0).error, 0);
     }

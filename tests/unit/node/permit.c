@@ -66,13 +66,13 @@ Test(permit, is_checked_in_the_first_tick_after_a_snapshot)
 {
     struct host *h = &node.host;
     struct store_fixture fixture;
-    store_fixture_init_at(&fixture, 0, LEVEL_FIRST);
+    store_fixture_init(&fixture);
     h->store = fixture.store;
     h->history = history_new();
     const struct writebehind_edges edges = {.store = h->store};
     cr_assert_eq(writebehind_new(&edges, 1, -1, &h->writebehind), 0);
     node.permit = (struct permit){.host = h, .has_choice = true, .choice = CHOICE_NONE};
-    h->membership.level = LEVEL_SIXTH;
+    h->membership.level = test_level(LEVEL_SIXTH);
     h->membership.ahead = AHEAD_OFF;
     permit_update(&node.permit);
 
@@ -95,14 +95,14 @@ Test(permit, a_request_waits_for_the_initial_choice_and_then_overrides_it)
 {
     struct host *h = &node.host;
     struct store_fixture fixture;
-    store_fixture_init_at(&fixture, 0, LEVEL_FIRST);
+    store_fixture_init(&fixture);
     h->store = fixture.store;
     h->driver = (struct driver *)&node; /* never used */
     const struct writebehind_edges edges = {.store = h->store};
     cr_assert_eq(writebehind_new(&edges, 1, -1, &h->writebehind), 0);
     node.permit = (struct permit){.host = h, .has_choice = true, .choice = CHOICE_FSYNC};
     h->membership.version = 1;
-    h->membership.level = LEVEL_SIXTH;
+    h->membership.level = test_level(LEVEL_SIXTH);
     permit_tick(&node.permit);
     cr_assert(submitted.count == 1 && submitted.flags & FS_WORK_ON);
 

@@ -24,7 +24,7 @@ Test(positions, the_file_is_valid_only_for_its_cluster)
 {
     static struct store_fixture f;
     struct positions read;
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
+    store_fixture_init(&f);
     for (uint32_t i = 5; i < MEMBERS_MAX; i++) {
         table.at[i].is_light = i % 2;
         memset(table.at[i].name, 'a', MEMBER_NAME_MAX);

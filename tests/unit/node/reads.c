@@ -35,7 +35,7 @@ static struct ended a, b;
 
 static void setup(void)
 {
-    store_fixture_init_at(&fixture, FIXTURE_HOSTS, LEVEL_FIRST);
+    store_fixture_init_cluster(&fixture, FIXTURE_HOSTS);
     pending = pending_new();
     cr_assert_not_null(pending);
     pending_applied(pending, fixture.slot);
@@ -305,9 +305,7 @@ static bool on_may_read_own(void *context)
 static void claim_as(uint64_t node)
 {
     reads_claim_as(&reads, OWN, on_may_read_own, NULL);
-    for (uint64_t each = FIXTURE_HOSTS; each > 0; each--)
-        store_fixture_as(&fixture, each);
-    store_fixture_raise(&fixture, LEVEL_THIRD);
+    store_fixture_require(&fixture, LEVEL_THIRD);
     dir = made(op_mkdir(&fixture, FS_ROOT_INO, "dir", 0777));
     store_fixture_as(&fixture, node);
     cr_assert_eq(op_claim(&fixture, dir).error, 0);

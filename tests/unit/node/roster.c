@@ -17,7 +17,7 @@ static struct host h;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     cr_assert_eq(op_create(&f, FS_ROOT_INO, "file", 0644, 0).error, 0);
     h.store = f.store;
     for (uint32_t index = 0; index < 3; index++)

@@ -31,7 +31,7 @@ static void setup(void)
 {
     static uint8_t bytes[MIB];
     memset(bytes, 'x', sizeof bytes);
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     uint64_t ino = op_create(&f, FS_ROOT_INO, "file", 0644, 0).attr.ino;
     for (uint64_t i = 0; i < FILE_MIB; i++)
         cr_assert_eq(op_write(&f, ino, i * MIB, bytes, sizeof bytes, 0).error, 0);

@@ -18,9 +18,10 @@
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"
 
-enum { ROOT = 1, NODE = 7 };
+enum { ROOT = 1, NODE = 7 }; /* NODE has no session */
 
 static struct store_fixture f, donor;
+static uint64_t base; /* the last slot of the set-up; the tests count their slots from it */
 static struct store_thread *store_thread;
 static struct pending *pending;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -98,8 +99,10 @@ static void start(const struct store_thread_bounds *bounds)
 
 static void setup(void)
 {
-    store_fixture_init_blank(&f);
-    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
+    store_fixture_checkpoint(&f);
+    base = f.slot;
+    store_fixture_init_cluster(&donor, 3);
     pending = pending_new();
     cr_assert_not_null(pending);
     start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
@@ -115,6 +118,16 @@ static void teardown(void)
 
 TestSuite(store_thread, .init = setup, .fini = teardown);
 
+static uint64_t applied(void)
+{
+    return store_applied(f.store) - base;
+}
+
+static uint64_t checkpointed(void)
+{
+    return store_checkpointed(f.store) - base;
+}
+
 static uint8_t given[MIB]; /* a checkpoint is due after CHECKPOINT_BYTES of them */
 
 static void give(uint64_t slot, uint32_t size)
@@ -122,7 +135,8 @@ static void give(uint64_t slot, uint32_t size)
     static struct command command = {.node = NODE, .epoch = 1, .sequence = 1, .bytes = given};
     command.size = size;
     atomic_store(&command.refs, 1000);
-    struct pvalue p = {.slot = slot, .time_ns = store_fixture_time(slot), .command = &command};
+    struct pvalue p = {
+        .slot = base + slot, .time_ns = store_fixture_time(base + slot), .command = &command};
     store_thread_apply(store_thread, &p, slot);
 }
 
@@ -142,7 +156,7 @@ static void decide(uint64_t first, uint64_t last)
 static void wait_applied(uint64_t slot)
 {
     pthread_mutex_lock(&lock);
-    while (store_applied(f.store) < slot)
+    while (applied() < slot)
         pthread_cond_wait(&moved, &lock);
     pthread_mutex_unlock(&lock);
 }
@@ -190,15 +204,15 @@ Test(store_thread, while_paused_it_changes_nothing_and_then_goes_on)
     wait_paused(1);
     decide(4, 6);
     store_thread_tick(store_thread);
-    cr_expect_eq(store_applied(f.store), 3);
+    cr_expect_eq(applied(), 3);
     cr_expect_eq(paused, 1);
     store_thread_resume(store_thread);
     wait_applied(6);
     store_thread_pause(store_thread); /* and again */
     wait_paused(2);
     store_thread_stop(store_thread); /* which ends the pause */
-    cr_expect_eq(store_applied(f.store), 6);
-    cr_expect_eq(store_checkpointed(f.store), 6);
+    cr_expect_eq(applied(), 6);
+    cr_expect_eq(checkpointed(), 6);
 }
 
 Test(store_thread, who_pauses_right_after_another_resumed_is_told_too, .timeout = 300)
@@ -233,7 +247,6 @@ Test(store_thread, what_is_given_together_is_one_transaction)
 Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
 {
     store_thread_stop(store_thread);
-    store_fixture_session(&f, NODE, 1);
     const uint64_t inos[] = {op_create(&f, ROOT, "f", 0644, 0).attr.ino, ROOT};
     uint8_t bytes[ARRAY_COUNT(inos)][KIB];
     struct command commands[ARRAY_COUNT(inos)];
@@ -241,7 +254,7 @@ Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
     for (size_t i = 0; i < ARRAY_COUNT(inos); i++) {
         const struct fs_command c = {.op = FS_SETATTR, .ino = inos[i], .set = FS_SET_MTIME};
         commands[i] = (struct command){.refs = 2,
-                                       .node = NODE,
+                                       .node = f.node,
                                        .epoch = f.epoch,
                                        .sequence = ++f.sequence,
                                        .bytes = bytes[i],
@@ -258,13 +271,12 @@ Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
 Test(store_thread, a_truncation_is_announced_before_a_read_can_find_it)
 {
     store_thread_stop(store_thread);
-    store_fixture_session(&f, NODE, 1);
     uint64_t ino = op_create(&f, ROOT, "f", 0644, 0).attr.ino;
     cr_assert_eq(op_truncate(&f, ino, 100).error, 0);
     start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
     const struct fs_command c = {.op = FS_SETATTR, .ino = ino, .set = FS_SET_SIZE, .size = 10};
     struct command command = {.refs = 2,
-                              .node = NODE,
+                              .node = f.node,
                               .epoch = f.epoch,
                               .sequence = ++f.sequence,
                               .bytes = given,
@@ -307,14 +319,14 @@ Test(store_thread, what_an_installed_snapshot_holds_is_dropped_without_a_result)
         char name[2] = {(char)('a' + i), '\0'};
         cr_assert_eq(op_create(&donor, ROOT, name, 0644, 0).error, 0);
     }
-    uint64_t slot = store_applied(donor.store);
+    uint64_t slot = store_applied(donor.store) - base;
     decide(1, 2);
     wait_applied(2);
     store_thread_pause(store_thread);
     wait_paused(1);
     decide(3, slot + 2); /* decided meanwhile: below and above what comes */
     install_donor();
-    cr_expect_eq(store_applied(f.store), slot);
+    cr_expect_eq(applied(), slot);
     store_thread_resume(store_thread);
     wait_applied(slot + 2);
     store_thread_stop(store_thread);
@@ -327,13 +339,13 @@ Test(store_thread, a_stop_right_after_an_install_drops_them_too)
         char name[2] = {(char)('a' + i), '\0'};
         cr_assert_eq(op_create(&donor, ROOT, name, 0644, 0).error, 0);
     }
-    uint64_t slot = store_applied(donor.store);
+    uint64_t slot = store_applied(donor.store) - base;
     store_thread_pause(store_thread);
     wait_paused(1);
     decide(1, slot - 1);
     install_donor();
     store_thread_stop(store_thread);
-    cr_expect_eq(store_applied(f.store), slot);
+    cr_expect_eq(applied(), slot);
     cr_expect_eq(results, 0);
 }
 
@@ -369,14 +381,14 @@ Test(store_thread, a_commit_passes_only_the_slots_up_to_its_limit)
 {
     for (uint64_t slot = 1; slot <= 3; slot++)
         give(slot, KIB);
-    store_thread_commit(store_thread, 2);
+    store_thread_commit(store_thread, base + 2);
     give(4, KIB);
     wait_applied(2);
     store_thread_pause(store_thread);
     wait_paused(1);
-    cr_expect_eq(store_applied(f.store), 2);
+    cr_expect_eq(applied(), 2);
     store_thread_resume(store_thread);
-    store_thread_commit(store_thread, 4);
+    store_thread_commit(store_thread, base + 4);
     wait_applied(4);
     store_thread_stop(store_thread);
 }
@@ -394,9 +406,9 @@ Test(store_thread, stripped_bytes_make_a_checkpoint_due)
         wait_applied(slot);
         store_thread_pause(store_thread); /* it waits for a checkpoint that has begun */
         wait_paused(slot);
-        cr_expect_geq(store_checkpointed(f.store), slot - 1);
+        cr_expect_geq(checkpointed(), slot - 1);
         if (clock_now_ns() < periodic_ns)
-            cr_expect_eq(store_checkpointed(f.store), slot - slot % 2);
+            cr_expect_eq(checkpointed(), slot - slot % 2);
         store_thread_resume(store_thread);
     }
     store_thread_stop(store_thread);
@@ -413,7 +425,7 @@ Test(store_thread, what_is_decided_waits_for_a_checkpoint_that_takes_too_long)
     }
     decide_one(4, MIB);
     usleep(100 * 1000); /* long enough to apply it */
-    cr_expect_eq(store_applied(f.store), 3);
+    cr_expect_eq(applied(), 3);
     unstick_log(NULL);
     wait_applied(4);
     store_thread_stop(store_thread);
@@ -422,7 +434,7 @@ Test(store_thread, what_is_decided_waits_for_a_checkpoint_that_takes_too_long)
 static void wait_checkpointed(uint64_t slot)
 {
     pthread_mutex_lock(&lock);
-    while (store_checkpointed(f.store) < slot)
+    while (checkpointed() < slot)
         pthread_cond_wait(&moved, &lock);
     pthread_mutex_unlock(&lock);
 }
@@ -445,7 +457,7 @@ Test(store_thread, where_room_is_missing_a_checkpoint_waits_for_no_more_than_it_
     wait_applied(21);
     unstick_log(NULL);
     store_thread_stop(store_thread);
-    cr_expect_eq(store_checkpointed(f.store), 21);
+    cr_expect_eq(checkpointed(), 21);
 }
 
 static _Atomic int refusals;
@@ -471,7 +483,7 @@ Test(store_thread, a_checkpoint_without_room_for_its_file_is_written_later, .tim
     store_thread_stop(store_thread);
     disk_hook = NULL;
     cr_expect_leq(refusals, 0);
-    cr_expect_eq(store_checkpointed(f.store), 8);
+    cr_expect_eq(checkpointed(), 8);
 }
 
 Test(store_thread, a_stop_writes_its_last_checkpoint_after_one_that_is_under_way)
@@ -487,9 +499,9 @@ Test(store_thread, a_stop_writes_its_last_checkpoint_after_one_that_is_under_way
     pthread_mutex_unlock(&lock);
     decide(due + 1, due + 3);
     wait_applied(due + 3);
-    cr_expect_eq(store_checkpointed(f.store), 0);
+    cr_expect_eq(checkpointed(), 0);
     cr_assert_eq(pthread_create(&thread, NULL, unstick_log, NULL), 0);
     store_thread_stop(store_thread);
     pthread_join(thread, NULL);
-    cr_expect_eq(store_checkpointed(f.store), due + 3);
+    cr_expect_eq(checkpointed(), due + 3);
 }

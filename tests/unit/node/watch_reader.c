@@ -27,16 +27,14 @@ static struct watch_log *history;
 
 static void start(uint32_t level)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    if (level > LEVEL_FIRST)
-        store_fixture_raise(&f, level);
+    store_fixture_init_at(&f, 1, level);
     history = watch_log_open(f.dir, CLUSTER, 4 * MIB);
     store_set_event_sink(f.store, watch_log_sink(history));
 }
 
 static void setup(void)
 {
-    start(LEVEL_SIXTH);
+    start(test_level(LEVEL_SIXTH));
 }
 
 static void teardown(void)

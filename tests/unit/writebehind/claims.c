@@ -14,6 +14,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/reader.h"
 #include "fs/store/maintenance/rebase.h"
+#include "fs/store/records/watermark.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -28,12 +29,9 @@ static void print_problem(void *context, const char *message)
     fprintf(stderr, "fsck: %s\n", message);
 }
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, FIXTURE_HOSTS, LEVEL_FIRST);
-    for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
-        store_fixture_as(&f, node);
-    store_fixture_raise(&f, LEVEL_THIRD);
+    store_fixture_init_at(&f, FIXTURE_HOSTS, level);
     dir = made(op_mkdir(&f, ROOT, "dir", 0777));
     free_dir = made(op_mkdir(&f, ROOT, "free", 0777));
     other = made(op_create(&f, free_dir, "other", 0666, 0));
@@ -41,6 +39,11 @@ static void setup(void)
     cr_assert_eq(op_claim(&f, dir).error, 0);
     sub = made(op_mkdir(&f, dir, "sub", 0777));
     generation = f.store->claims->last;
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_THIRD));
 }
 
 /* The store must be consistent, and unchanged by a restart. */
@@ -125,7 +128,10 @@ Test(claims, refuse_the_changes_of_other_hosts_until_the_generation_ends)
         t->wanted = 0;
         struct fs_outcome refused = store_fixture_apply(&f, &cases[i].c);
         cr_expect(refused.error == ERESTART && refused.from == generation, "%s", cases[i].what);
-        cr_expect(t->wanted == dir || t->wanted == sub, "%s", cases[i].what);
+        if (cases[i].c.op == FS_CLAIM && store_level(f.store) >= LEVEL_NINTH)
+            cr_expect_eq(t->wanted, 0, "%s", cases[i].what);
+        else
+            cr_expect(t->wanted == dir || t->wanted == sub, "%s", cases[i].what);
     }
     cr_expect_eq(store_fixture_find(&f, "dir/new"), 0);
     cr_assert_eq(op_end(&f, generation, 0).error, 0);
@@ -136,7 +142,7 @@ Test(claims, refuse_the_changes_of_other_hosts_until_the_generation_ends)
 Test(claims, are_not_recalled_by_a_claim_from_the_ninth_level_on)
 {
     cr_assert_eq(op_yield(&f, generation, 1).error, 0);
-    store_fixture_raise(&f, LEVEL_NINTH);
+    store_fixture_require(&f, LEVEL_NINTH);
     cr_assert_eq(op_claim(&f, dir).error, 0);
     store_fixture_as(&f, 2);
     cr_expect_eq(op_claim(&f, dir).error, ERESTART);
@@ -275,21 +281,25 @@ Test(claims, inode_numbers_are_not_reused_after_a_lost_change)
     uint64_t now = made(op_mkdir(&f, free_dir, "now", 0777));
     cr_expect_eq(write_behind(1, (struct fs_command){.op = FS_SETATTR, .ino = dir}), 0);
     cr_expect_eq(write_behind(2, named(FS_CREATE, dir, "ahead")), 0);
-    cr_expect_eq(store_fixture_find(&f, "dir/ahead"), first + 1);
+    /* Below LEVEL_FOURTH, each change takes a number, even if it creates no inode. */
+    uint64_t created = store_level(f.store) < LEVEL_FOURTH ? first + 1 : first;
+    cr_expect_eq(store_fixture_find(&f, "dir/ahead"), created);
     cr_expect_eq(made(op_mkdir(&f, free_dir, "after", 0777)), now + 1);
     cr_assert_eq(op_end(&f, generation, 2).error, 0);
     cr_assert_eq(op_claim(&f, dir).error, 0);
-    cr_expect_geq(generation_of(1)->ino, first + 1 + TERM_UNAPPLIED_MAX);
+    cr_expect_geq(generation_of(1)->ino, created + TERM_UNAPPLIED_MAX);
     cr_expect_lt(generation_of(1)->ino + TERM_CHANGES_MAX, now);
 }
 
 Test(claims, continue_above_the_numbers_of_a_generation_of_the_third_level)
 {
+    teardown();
+    setup_at(LEVEL_THIRD);
     uint64_t base = generation_of(1)->ino;
     cr_expect_eq(write_behind(1, (struct fs_command){.op = FS_SETATTR, .ino = dir}), 0);
     cr_expect_eq(write_behind(2, named(FS_CREATE, dir, "old")), 0);
     cr_assert_eq(op_yield(&f, generation, 3).error, 0);
-    f.store->membership.level = LEVEL_FOURTH;
+    store_fixture_raise(&f, test_level(LEVEL_FOURTH));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     generation = f.store->claims->last;
     cr_expect_eq(write_behind(1, (struct fs_command){.op = FS_SETATTR, .ino = dir}), 0);
@@ -301,6 +311,7 @@ Test(claims, continue_above_the_numbers_of_a_generation_of_the_third_level)
 Test(claims, adopt_unparented_files_in_batches)
 {
     uint64_t old[CLAIM_ENTRIES_MAX + 1];
+    uint32_t level = store_level(f.store);
     f.store->membership.level = LEVEL_SECOND;
     for (size_t i = 0; i < ARRAY_COUNT(old); i++) {
         char name[16];
@@ -308,7 +319,7 @@ Test(claims, adopt_unparented_files_in_batches)
         old[i] = made(op_create(&f, sub, name, 0666, 0));
     }
     op_link(&f, old[0], free_dir, "second name");
-    f.store->membership.level = LEVEL_THIRD;
+    f.store->membership.level = level;
     struct fs_command claim = {.op = FS_CLAIM, .ino = sub, .number = generation};
     claim.offset = store_fixture_apply(&f, &claim).offset;
     store_fixture_as(&f, 2);
@@ -354,7 +365,10 @@ Test(claims, a_write_behind_truncation_to_zero_always_gets_a_new_data_id)
     cr_assert_eq(store_begin(f.store), 0);
     cr_assert_eq(inode_get(f.store, file, &inode), 0);
     store_abort(f.store);
-    cr_expect_eq(inode.data, generation_of(1)->ino + 1);
+    if (store_level(f.store) < LEVEL_FOURTH)
+        cr_expect_eq(inode.data, generation_of(1)->ino + 1);
+    else
+        cr_expect_eq(inode.data, DATA_ID_OF_CHANGE | (generation * TERM_CHANGES_MAX + 1));
     cr_expect(store_fixture_has_garbage(&f));
 }
 
@@ -449,7 +463,8 @@ Test(claims, are_visible_to_readers_of_a_snapshot)
 Test(claims, belong_to_the_current_generation_of_their_host)
 {
     cr_expect_eq(op_claim(&f, ROOT).error, EINVAL);
-    cr_expect_eq(op_claim(&f, file).error, ENOTDIR);
+    cr_expect_eq(op_claim(&f, file).error,
+                 store_level(f.store) < LEVEL_FILE_CLAIMS ? ENOTDIR : EALREADY);
     struct fs_command first_claim = {.op = FS_CLAIM, .ino = free_dir};
     cr_expect_eq(store_fixture_apply(&f, &first_claim).error, ESTALE,
                  "the previous generation has not ended");
@@ -490,7 +505,9 @@ Test(claims, end_when_the_store_is_restored_as_a_new_cluster)
 /* Otherwise a change could return under one feature level and be applied under another. */
 Test(claims, end_before_the_level_rises)
 {
-    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = LEVEL_THIRD};
+    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = test_level(LEVEL_FOURTH)};
+    teardown();
+    setup_at(c.level - 1);
     uint64_t ready[2 * FIXTURE_HOSTS]; /* assumes a little-endian machine */
     for (uint64_t i = 0; i < FIXTURE_HOSTS; i++) {
         ready[2 * i] = i + 1;
@@ -498,13 +515,9 @@ Test(claims, end_before_the_level_rises)
     }
     c.data = ready;
     c.data_size = sizeof ready;
-    f.store->membership.level = LEVEL_SECOND;
     cr_expect_eq(store_fixture_apply(&f, &c).error, EAGAIN);
     cr_expect_eq(generation_of(1)->wanted, ROOT);
-    cr_assert_eq(op_end(&f, generation, 0).error, EINVAL, "not a command of that feature level");
-    f.store->membership.level = LEVEL_THIRD;
     cr_assert_eq(op_end(&f, generation, 0).error, 0);
-    f.store->membership.level = LEVEL_SECOND;
     cr_expect_eq(store_fixture_apply(&f, &c).error, 0);
 }
 
@@ -539,33 +552,37 @@ Test(claims, are_not_made_while_write_behind_is_unset)
 
 Test(claims, are_invalid_below_level_3)
 {
+    uint32_t level = store_level(f.store);
     f.store->membership.level = LEVEL_SECOND;
     cr_expect_eq(op_claim(&f, free_dir).error, EINVAL);
-    f.store->membership.level = LEVEL_THIRD;
+    cr_expect_eq(op_end(&f, generation, 0).error, EINVAL);
+    f.store->membership.level = level;
     cr_expect_eq(op_claim(&f, free_dir).error, 0);
 }
 
 /* Host 2 expires the session of host 1, unless that has used a sequence number above @sequence. */
-static bool outlives_expiry(uint32_t level, uint64_t sequence)
+static bool outlives_expiry(uint64_t sequence)
 {
     uint64_t epoch = f.epoch;
-    f.store->membership.level = level;
     store_fixture_as(&f, 2);
     cr_assert_eq(op_expire(&f, 1, epoch, sequence).error, 0);
     store_fixture_as(&f, 1);
-    f.store->membership.level = LEVEL_THIRD;
     return !generation_of(1)->is_over;
 }
 
 Test(claims, outlive_an_expired_session_at_level_3)
 {
-    cr_expect(outlives_expiry(LEVEL_THIRD, f.sequence));
+    teardown();
+    setup_at(LEVEL_THIRD);
+    cr_expect(outlives_expiry(f.sequence));
 }
 
 Test(claims, end_with_an_expired_session_at_level_4)
 {
-    cr_expect(outlives_expiry(LEVEL_FOURTH, f.sequence - 1), "the session has not expired");
-    cr_expect_not(outlives_expiry(LEVEL_FOURTH, f.sequence));
+    teardown();
+    setup_at(test_level(LEVEL_FOURTH));
+    cr_expect(outlives_expiry(f.sequence - 1), "the session has not expired");
+    cr_expect_not(outlives_expiry(f.sequence));
 }
 
 /* ---- single files ---- */
@@ -573,11 +590,10 @@ Test(claims, end_with_an_expired_session_at_level_4)
 /* Host 1 has claimed only `file`. */
 static void setup_file(void)
 {
-    setup();
+    setup_at(LEVEL_FILE_CLAIMS - 1);
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-    store_fixture_raise(&f, LEVEL_FILE_CLAIMS - 1);
     cr_assert_eq(op_claim(&f, file).error, ENOTDIR);
-    store_fixture_raise(&f, LEVEL_FILE_CLAIMS);
+    store_fixture_raise(&f, test_level(LEVEL_FILE_CLAIMS));
     cr_assert_eq(op_claim(&f, file).error, 0);
 }
 

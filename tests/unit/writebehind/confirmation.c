@@ -15,10 +15,8 @@ static uint64_t dir, file, generation, used; /* `used`: the host's highest seque
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 2, LEVEL_FIRST);
-    store_fixture_as(&f, OTHER);
-    store_fixture_as(&f, HOST);
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    store_fixture_init_cluster(&f, 2);
+    store_fixture_require(&f, LEVEL_FOURTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     file = made(op_create(&f, dir, "file", 0666, 0));
     cr_assert_eq(op_claim(&f, dir).error, 0);

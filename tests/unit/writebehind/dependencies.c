@@ -12,15 +12,19 @@
 static struct store_fixture f;
 static uint64_t dir, file, other, generation;
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    store_fixture_init_at(&f, 1, level);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
     file = made(op_create(&f, dir, "f", 0666, 0));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     generation = f.store->claims->last;
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_FOURTH));
 }
 
 static void teardown(void)
@@ -115,7 +119,7 @@ Test(dependencies, name_the_directory_that_a_walk_has_reached)
 Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
 {
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-    store_fixture_raise(&f, LEVEL_FILE_CLAIMS);
+    store_fixture_require(&f, LEVEL_FILE_CLAIMS);
     cr_assert_eq(op_claim(&f, file).error, 0);
     const struct fs_command cases[] = {
         {.op = FS_WRITE, .ino = file, .flags = FS_WRITE_KILL_PRIV},
@@ -138,13 +142,15 @@ Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
 
 Test(dependencies, a_rename_counts_for_its_target_only_from_level_15_on)
 {
+    teardown();
+    setup_at(LEVEL_FILE_CLAIMS - 1);
     struct fs_command c = {.op = FS_RENAME, .parent = dir, .name = "f", .name_size = 1};
     c.new_parent = other;
     c.new_name = "g";
     c.new_name_size = 1;
-    for (uint32_t level = LEVEL_FILE_CLAIMS - 1; level <= LEVEL_FILE_CLAIMS; level++) {
+    for (uint32_t level = LEVEL_FILE_CLAIMS - 1; level <= level_known(); level++) {
         cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-        store_fixture_raise(&f, level);
+        store_fixture_require(&f, level);
         cr_assert_eq(op_claim(&f, dir).error, 0);
         cr_expect_eq(find(c, generation).dir, level < LEVEL_FILE_CLAIMS ? dir : other);
     }

@@ -12,7 +12,7 @@ static struct losses losses;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     host.store = f.store;
     host.state_dir = f.dir;
     memcpy(host.config.name, "n1", sizeof "n1");

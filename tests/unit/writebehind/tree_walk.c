@@ -20,10 +20,8 @@ static uint32_t claims, synchronous;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, FIXTURE_HOSTS, LEVEL_FIRST);
-    for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
-        store_fixture_as(&f, node);
-    store_fixture_raise(&f, LEVEL_NINTH);
+    store_fixture_init_cluster(&f, FIXTURE_HOSTS);
+    store_fixture_require(&f, LEVEL_NINTH);
     home = made(op_mkdir(&f, FS_ROOT_INO, "home", 0777));
     tree = made(op_mkdir(&f, home, "tree", 0777));
     neighbor = made(op_mkdir(&f, home, "neighbor", 0777));

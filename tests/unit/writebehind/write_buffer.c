@@ -40,8 +40,8 @@ static void close_buffer(void)
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    store_fixture_init_cluster(&f, 2);
+    store_fixture_require(&f, LEVEL_FOURTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     memory = memfd_create("ahead", MFD_CLOEXEC);
@@ -639,8 +639,8 @@ Test(write_buffer, rejects_changes_while_the_store_lacks_dropped_changes)
     send(2);
     cr_assert_eq(write_buffer_drop(buffer, 2), 0);
     close_buffer();
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    store_fixture_init_cluster(&f, 2);
+    store_fixture_require(&f, LEVEL_FOURTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     open_buffer();
