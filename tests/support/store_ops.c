@@ -203,9 +203,10 @@ struct fs_outcome op_join(struct store_fixture *f, uint64_t node, uint8_t secret
 {
     uint8_t bytes[SECRET_SIZE];
     memset(bytes, secret, sizeof bytes);
+    uint32_t level = f->store->membership.level;
     struct fs_command c = {
         .op = FS_JOIN,
-        .level = level_known(),
+        .level = level > LEVEL_FIRST ? level : 0, /* the first version sends none */
         .node = node,
         .name = name,
         .name_size = (uint32_t)strlen(name),

@@ -40,7 +40,8 @@ struct fs_outcome op_yield(struct store_fixture *f, uint64_t term, uint64_t numb
 struct fs_outcome op_want(struct store_fixture *f, uint64_t term, uint64_t dir);
 struct fs_outcome op_end(struct store_fixture *f, uint64_t term, uint64_t number);
 
-/* Members. The secret is 16 times the byte @secret. */
+/* Members. The secret is 16 times the byte @secret. A host that joins runs the oldest version that
+ * supports the cluster's feature level. */
 struct fs_outcome op_invite(struct store_fixture *f, const char *name, uint8_t secret,
                             uint64_t good_for_ns, bool is_voter, uint64_t replaces);
 struct fs_outcome op_join(struct store_fixture *f, uint64_t node, uint8_t secret, const char *name,

@@ -5,6 +5,8 @@
 #include "base/limits.h"
 #include "base/prng.h"
 #include "fs/lock_table.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 
 enum { BYTES = 12, OWNERS = 4 };
 
@@ -52,7 +54,10 @@ static bool model_allows(char model[OWNERS][BYTES], const struct lock *l, uint64
 static void check_ranges(uint32_t others)
 {
     char model[OWNERS][BYTES] = {0};
-    struct prng random = {20261217};
+    struct prng random = {test_seed_from(20261217)};
+    struct {
+        uint64_t grants, refusals, conversions, splits, removals;
+    } reached = {0};
     memset(&t, 0, sizeof t);
     for (uint64_t i = 0; i < others; i++) {
         struct lock l = lock_of(OWNERS, BYTES + 2 * i, BYTES + 2 * i, 0);
@@ -64,10 +69,17 @@ static void check_ranges(uint32_t others)
         uint64_t kind = prng_below(&random, 3);
         struct lock l = lock_of(owner, start, end, kind == 2 ? FS_LOCK_EXCLUSIVE : 0);
         bool is_allowed = kind == 0 || model_allows(model, &l, owner);
+        uint32_t count_before = t.held_count;
         if (kind == 0)
             lock_table_unlock(&t, &l);
         else
             cr_assert_eq(lock_table_take(&t, &l), is_allowed, "step %d", step);
+        reached.grants += kind != 0 && is_allowed;
+        reached.refusals += !is_allowed;
+        reached.conversions +=
+            kind != 0 && is_allowed && model[owner][start] == (kind == 2 ? 's' : 'x');
+        reached.splits += kind == 0 && t.held_count > count_before;
+        reached.removals += kind == 0 && t.held_count < count_before;
         if (is_allowed)
             memset(&model[owner][start], kind == 0 ? 0 : kind == 2 ? 'x' : 's', end - start + 1);
         for (uint64_t o = 0; o < OWNERS; o++) {
@@ -77,6 +89,12 @@ static void check_ranges(uint32_t others)
         }
         cr_assert_leq(t.held_count, others + OWNERS * BYTES);
     }
+    EXPECT_REACHED(grants, 2000);
+    EXPECT_REACHED(refusals, 2000);
+    EXPECT_REACHED(conversions, 100);
+    EXPECT_REACHED(splits, 100);
+    EXPECT_REACHED(removals, 500);
+    cr_assert(reached_all());
 }
 
 Test(lock_table, ranges_are_as_byte_by_byte)

@@ -14,6 +14,8 @@
 
 #include "base/prng.h"
 #include "node/watch/watch_log.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_fixture.h"
 
 enum { CLUSTER = 77, BLOCKS = 4, SHARE = BLOCKS * WATCH_BLOCK_SIZE, PAGE = 4096 };
@@ -160,8 +162,11 @@ Test(watch_log, continues_after_a_failed_write)
 Test(watch_log, returns_no_wrong_event_after_a_power_cut)
 {
     static uint8_t disk[SHARE], cache[SHARE];
-    struct prng prng = {1};
-    uint64_t slot = 0, checkpoint = 0, complete = 0, incomplete = 0;
+    struct prng prng = {test_seed()};
+    uint64_t slot = 0, checkpoint = 0;
+    struct {
+        uint64_t lost_pages, replays, complete_reads, stale_reads;
+    } reached = {0};
     int fd = open(path, O_RDWR | O_CLOEXEC);
     for (int cut = 0; cut < 300; cut++) {
         uint64_t lost_percent = prng_below(&prng, 3) * 10;
@@ -179,13 +184,19 @@ Test(watch_log, returns_no_wrong_event_after_a_power_cut)
                 if (prng_below(&prng, 100) >= lost_percent)
                     memcpy(disk + at, cache + at, PAGE);
         }
+        for (size_t at = 0; at < SHARE; at += PAGE)
+            reached.lost_pages += memcmp(disk + at, cache + at, PAGE) != 0;
+        reached.replays += checkpoint < slot;
         cr_assert_eq(pwrite(fd, disk, sizeof disk, 0), SHARE);
         reopen(CLUSTER, SHARE);
         record(checkpoint + 1, slot); /* the replay of the log */
         for (uint64_t back = 0; back < 100 && back < slot; back += 9)
-            ++*(has(slot - back, slot) ? &complete : &incomplete);
+            ++*(has(slot - back, slot) ? &reached.complete_reads : &reached.stale_reads);
     }
     close(fd);
-    cr_expect_gt(complete, 100);
-    cr_expect_gt(incomplete, 100);
+    EXPECT_REACHED(lost_pages, 50);
+    EXPECT_REACHED(replays, 40);
+    EXPECT_REACHED(complete_reads, 101);
+    EXPECT_REACHED(stale_reads, 101);
+    cr_assert(reached_all());
 }

@@ -15,6 +15,8 @@
 #include "base/tally.h"
 #include "node/watch/watch_records.h"
 #include "rpc/admin.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT    FS_ROOT_INO
@@ -323,6 +325,12 @@ struct entry {
 static struct entry tree[TREE_MAX]; /* the root, then the others sorted by path */
 static size_t tree_count;
 
+static struct {
+    uint64_t steps_at_first_level, steps_at_test_level;
+    uint64_t links, deletions, renames, exchanges, moved_directories;
+    uint64_t changes_with_several_names, late_readers;
+} reached;
+
 static int add_child(void *context, const struct store_dirent *d)
 {
     const struct entry *parent = context;
@@ -371,10 +379,14 @@ static int step(struct prng *prng, char *out, size_t room)
         return o.error ? 0 : snprintf(out, room, "create %s;", to);
     }
     const char *own = e->path + strlen(e->path) - 1;
-    if (choice == 2)
-        return op_link(&f, e->ino, dir->ino, name).error ? 0 : snprintf(out, room, "link %s;", to);
+    if (choice == 2) {
+        struct fs_outcome o = op_link(&f, e->ino, dir->ino, name);
+        reached.links += o.error == 0;
+        return o.error ? 0 : snprintf(out, room, "link %s;", to);
+    }
     if (choice == 3) {
         struct fs_outcome o = (e->is_dir ? op_rmdir : op_unlink)(&f, e->parent, own);
+        reached.deletions += o.error == 0;
         return o.error ? 0 : snprintf(out, room, "delete %s;", e->path);
     }
     if (choice < 7) {
@@ -383,10 +395,16 @@ static int step(struct prng *prng, char *out, size_t room)
             is_same |= tree[i].ino == e->ino && strcmp(tree[i].path, to) == 0;
         int error =
             op_rename(&f, e->parent, own, dir->ino, name, is_exchange ? RENAME_EXCHANGE : 0).error;
+        if (error || is_same)
+            return 0;
+        ++*(is_exchange ? &reached.exchanges : &reached.renames);
+        reached.moved_directories += e->is_dir && e->parent != dir->ino;
         const char *kind = is_exchange ? "exchange" : "rename";
-        return error || is_same ? 0 : snprintf(out, room, "%s %s %s;", kind, e->path, to);
+        return snprintf(out, room, "%s %s %s;", kind, e->path, to);
     }
-    made(op_chmod(&f, e->ino, 0700));
+    struct fs_outcome changed = op_chmod(&f, e->ino, 0700);
+    made(changed);
+    reached.changes_with_several_names += !e->is_dir && changed.attr.nlink > 1;
     int size = snprintf(out, room, "attrib");
     for (size_t i = 0; i < tree_count; i++)
         if (tree[i].ino == e->ino)
@@ -406,8 +424,11 @@ static void run_history(uint64_t seed)
         offsets[i] = size;
         size += (size_t)step(&prng, wanted + size, TEXT_SIZE - size);
         wanted[size] = '\0';
+        reached.steps_at_first_level += store_level(f.store) == LEVEL_FIRST;
+        reached.steps_at_test_level += store_level(f.store) == test_level(LEVEL_SIXTH);
         if (prng_below(&prng, 8) == 0) {
             size_t from = prng_below(&prng, i + 1);
+            reached.late_readers += from < i && offsets[from + 1] < size;
             expect(watch("", positions[from]), wanted + offsets[from]);
             (void)text_of(following);
         }
@@ -418,9 +439,19 @@ static void run_history(uint64_t seed)
 /* At the first feature level no file records its directory. */
 Test(watch_reader, reports_the_paths_of_the_time_in_random_histories)
 {
-    for (uint64_t seed = 1; seed <= 12; seed++) {
+    for (uint64_t i = 0; i < 12; i++) {
         teardown();
-        start(seed % 3 ? LEVEL_SIXTH : LEVEL_FIRST);
-        run_history(seed);
+        start(i % 3 == 2 ? LEVEL_FIRST : test_level(LEVEL_SIXTH));
+        run_history(test_seed() + i);
     }
+    EXPECT_REACHED(steps_at_first_level, STEPS);
+    EXPECT_REACHED(steps_at_test_level, STEPS);
+    EXPECT_REACHED(links, 20);
+    EXPECT_REACHED(deletions, 100);
+    EXPECT_REACHED(renames, 100);
+    EXPECT_REACHED(exchanges, 30);
+    EXPECT_REACHED(moved_directories, 50);
+    EXPECT_REACHED(changes_with_several_names, 20);
+    EXPECT_REACHED(late_readers, 150);
+    cr_assert(reached_all());
 }
