@@ -17,6 +17,7 @@
 #include "base/cursor.h"
 #include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/cache/kcache.h"
+#include "tests/support/store_fixture.h"
 
 #define BATCH_MAX    64
 #define REQUESTS_MAX 65536 /* more than a kernel has out */
@@ -153,31 +154,39 @@ static void deliver(struct local_backend *b, struct applied *a)
         frontend_on_applied(b->frontend, a->slot);
 }
 
-static struct fs_outcome apply_alone(struct local_backend *b, struct session_state *session,
-                                     const struct fs_command *command)
+/* Under apply_lock. */
+static struct fs_outcome apply_locked(struct local_backend *b, struct session_state *session,
+                                      const struct fs_command *command)
 {
     struct applied a = {0};
     size_t room = COMMAND_SIZE_MAX;
     uint8_t *bytes = malloc(room);
     size_t size = fs_command_encode(command, bytes, room);
     ASSERT(size > 0);
-    pthread_mutex_lock(&b->apply_lock);
-    if (command->op != FS_SESSION_OPEN)
-        session->sequence++;
+    session->sequence = command->op == FS_SESSION_OPEN ? 0 : session->sequence + 1;
     check(store_begin(b->store), "store_begin");
     apply(b, session, bytes, (uint32_t)size, &a);
     check(store_commit(b->store), "store_commit");
     deliver(b, &a);
-    pthread_mutex_unlock(&b->apply_lock);
     free(bytes);
     return a.result.outcome;
 }
 
+static struct fs_outcome apply_alone(struct local_backend *b, struct session_state *session,
+                                     const struct fs_command *command)
+{
+    pthread_mutex_lock(&b->apply_lock);
+    struct fs_outcome outcome = apply_locked(b, session, command);
+    pthread_mutex_unlock(&b->apply_lock);
+    return outcome;
+}
+
+/* Under apply_lock, or before the threads start. */
 static void session_open_for(struct local_backend *b, struct session_state *session, uint64_t node)
 {
     session->node = node;
     struct fs_command open = {.op = FS_SESSION_OPEN, .nonce = node};
-    session->epoch = apply_alone(b, session, &open).epoch;
+    session->epoch = apply_locked(b, session, &open).epoch;
     ASSERT(session->epoch > 0);
 }
 
@@ -203,6 +212,40 @@ struct fs_outcome local_backend_apply(struct local_backend *b, const struct fs_c
     struct fs_outcome outcome = apply_alone(b, &b->foreign, command);
     forget_unheld(b);
     return outcome;
+}
+
+struct fs_outcome local_backend_expire(struct local_backend *b, const struct fs_command *meanwhile)
+{
+    pthread_mutex_lock(&b->apply_lock);
+    const struct fs_command expire = {.op = FS_SESSION_EXPIRE,
+                                      .node = LOCAL_NODE,
+                                      .epoch = b->local.epoch,
+                                      .sequence = b->local.sequence};
+    ASSERT(apply_locked(b, &b->foreign, &expire).error == 0);
+    struct fs_outcome outcome = apply_locked(b, &b->foreign, meanwhile);
+    session_open_for(b, &b->local, LOCAL_NODE);
+    pthread_mutex_unlock(&b->apply_lock);
+    return outcome;
+}
+
+void local_backend_require(struct local_backend *b, uint32_t level)
+{
+    if (level == LEVEL_FIRST || store_level(b->store) >= level)
+        return;
+    uint8_t ready[2 * READY_SIZE];
+    struct writer w = writer_of(ready, sizeof ready);
+    for (uint64_t node = LOCAL_NODE; node <= FOREIGN_NODE; node++) {
+        write_u64(&w, node);
+        write_u64(&w, node); /* the incarnation; see session_open_for() */
+    }
+    const struct fs_command raise = {
+        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready};
+    ASSERT(local_backend_apply(b, &raise).error == 0);
+    if (level < LEVEL_THIRD)
+        return;
+    const struct fs_command write_behind = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
+    int error = local_backend_apply(b, &write_behind).error;
+    ASSERT(error == 0 || error == EALREADY);
 }
 
 /* ---- threads ---- */
@@ -677,6 +720,22 @@ void local_backend_unmount(struct local_backend *b)
         frontend_stop(f);
 }
 
+static void begin_cluster(struct local_backend *b)
+{
+    static const struct member members[] = {
+        {.node = LOCAL_NODE, .name = "local", .address = "10.0.0.1:7600"},
+        {.node = FOREIGN_NODE, .name = "foreign", .address = "10.0.0.2:7600"},
+    };
+    struct membership m;
+    membership_begin(&m, members, ARRAY_COUNT(members));
+    if (b->slot == 0)
+        check(store_begin_membership(b->store, &m), "store_begin_membership");
+    session_open_for(b, &b->local, LOCAL_NODE);
+    session_open_for(b, &b->foreign, FOREIGN_NODE);
+    uint32_t oldest = b->config.level_min ? b->config.level_min : LEVEL_FIRST;
+    local_backend_require(b, b->config.old_level ? b->config.old_level : test_level(oldest));
+}
+
 struct local_backend *local_backend_start(const struct local_backend_config *config)
 {
     char error[256];
@@ -705,8 +764,7 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
     ASSERT(b->inodes);
     b->reports =
         (struct inode_reports){.inodes = b->inodes, .submit = backend_submit, .context = b};
-    session_open_for(b, &b->local, LOCAL_NODE);
-    session_open_for(b, &b->foreign, FOREIGN_NODE);
+    begin_cluster(b);
     local_backend_mount(b);
     pthread_create(&b->store_thread, NULL, store_main, b);
     pthread_create(&b->read_thread, NULL, read_main, b);

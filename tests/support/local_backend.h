@@ -1,5 +1,6 @@
 /* tests/support/local_backend.h: one frontend on one store, without consensus: commands are applied
- * in the order in which they come. Needs root and /dev/fuse.
+ * in the order in which they come. Needs root and /dev/fuse. The cluster has two members, named
+ * "local" and "foreign", and begins at the feature level test_level() (store_fixture.h).
  *
  * The caller gets a mount namespace of its own, and in it a tmpfs that holds the store: whatever
  * becomes of the process, no mount and no state is left behind. */
@@ -8,6 +9,7 @@
 
 #include <sys/types.h>
 
+#include "base/level.h"
 #include "fs/fuse/frontend.h"
 
 #define LOCAL_NODE   UINT64_C(1)
@@ -22,6 +24,8 @@ struct local_backend_config {
     bool works_ahead;   /* each change of the mount is made, and answered, by who submits it */
     bool ticks;         /* call frontend_tick() ten times a second */
     uint64_t timeo_ns;
+    uint32_t level_min;     /* the oldest feature level at which the test is valid; 0: any */
+    uint32_t old_level;     /* if not 0, begin at exactly this feature level */
     uint32_t workers;       /* 0: 4 */
     const char *state_dir;  /* NULL: in the tmpfs */
     const char *mountpoint; /* NULL: in the tmpfs, and the namespace is made; else in this one */
@@ -33,6 +37,8 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
 const char *local_backend_mountpoint(const struct local_backend *b);
 struct frontend *local_backend_frontend(struct local_backend *b);
 struct store *local_backend_store(struct local_backend *b);
+/* Raise the feature level to @level, unless the cluster has reached it. */
+void local_backend_require(struct local_backend *b, uint32_t level);
 
 /* Withhold the callbacks of all requests that come from now on, or let them go. */
 void local_backend_hold(struct local_backend *b, bool hold);
@@ -50,6 +56,9 @@ uint32_t local_backend_verdicts_left(struct local_backend *b);
 struct read_set local_backend_looked_at(struct local_backend *b);
 /* Apply @command as another host's. */
 struct fs_outcome local_backend_apply(struct local_backend *b, const struct fs_command *command);
+/* Expire the local session, apply @meanwhile as another host's, and open the session again.
+ * Returns the outcome of @meanwhile. */
+struct fs_outcome local_backend_expire(struct local_backend *b, const struct fs_command *meanwhile);
 /* Run inode_reports_tick() until the store has no orphans and no garbage. */
 void local_backend_settle(struct local_backend *b);
 /* Wait until the notify thread has taken all its notices, though it may still hang in the last. */

@@ -14,18 +14,23 @@
 
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/store/records/state.h"
 #include "tests/support/local_backend.h"
+#include "tests/support/store_fixture.h"
 
 enum { USER = 1000 };
 
 static struct local_backend *backend;
 
-static void start(void)
+static void start_with(const struct local_backend_config *config)
 {
-    backend = local_backend_start(&(struct local_backend_config){0});
+    backend = local_backend_start(config);
     cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
     cr_assert_eq(chmod(".", 01777), 0);
+}
+
+static void start(void)
+{
+    start_with(&(struct local_backend_config){0});
 }
 
 static void stop(void)
@@ -165,18 +170,12 @@ static mode_t mode_after_append_by(bool is_member)
 
 Test(rights, from_level_3_on_only_group_members_keep_sgid)
 {
+    stop();
+    start_with(&(struct local_backend_config){.old_level = LEVEL_FIRST});
     cr_expect_eq(mode_after_append_by(false), 02644);
-    local_backend_store(backend)->membership.level = LEVEL_SECOND;
+    local_backend_require(backend, test_level(LEVEL_SECOND));
     cr_expect_eq(mode_after_append_by(true), 02644);
     cr_expect_eq(mode_after_append_by(false), 0644);
-}
-
-static void raise_to_fourth_level(void)
-{
-    struct store *s = local_backend_store(backend);
-    pthread_mutex_lock(&s->lock);
-    s->membership.level = s->published.level = LEVEL_FOURTH;
-    pthread_mutex_unlock(&s->lock);
 }
 
 static uint64_t ino_of(const char *name)
@@ -205,7 +204,7 @@ static mode_t mode_after_chgrp(gid_t old_gid, gid_t gid)
 
 Test(rights, sgid_depends_on_the_group_at_apply)
 {
-    raise_to_fourth_level();
+    local_backend_require(backend, LEVEL_FOURTH);
     cr_expect_eq(mode_after_chgrp(USER + 1, USER), 02644);
     cr_expect_eq(mode_after_chgrp(USER, USER + 1), 0644);
 }
@@ -217,7 +216,7 @@ static int set_suid(const char *name)
 
 Test(rights, a_chmod_fails_if_the_owner_changes_before_it_is_applied)
 {
-    raise_to_fourth_level();
+    local_backend_require(backend, LEVEL_FOURTH);
     make("f", USER, 0755);
     uint64_t ino = ino_of("f");
     pid_t process = begin_as(USER, set_suid, "f");

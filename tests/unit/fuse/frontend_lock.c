@@ -46,12 +46,19 @@ static void teardown(void)
 
 TestSuite(frontend_lock, .init = setup, .fini = teardown, .timeout = 300);
 
-static struct fs_outcome foreign_range(enum fs_op op, uint32_t flags, uint64_t start, uint64_t end)
+static struct fs_command foreign_command(enum fs_op op, uint32_t flags, uint64_t start,
+                                         uint64_t end)
 {
     static uint64_t id;
     struct fs_command c = {.op = op, .ino = ino};
     c.lock = (struct fs_lock){
         .owner = 7, .handle = 7, .start = start, .end = end, .id = ++id, .flags = flags};
+    return c;
+}
+
+static struct fs_outcome foreign_range(enum fs_op op, uint32_t flags, uint64_t start, uint64_t end)
+{
+    const struct fs_command c = foreign_command(op, flags, start, end);
     return local_backend_apply(b, &c);
 }
 
@@ -375,14 +382,17 @@ Test(frontend_lock, whoever_lost_one_with_the_session_gets_eio_until_it_is_close
     cr_assert_eq(lock(gone, FLOCK, F_UNLCK, false), 0);
     cr_assert_eq(lock(locked, FLOCK, F_WRLCK, false), 0);
     cr_expect_eq(write(locked, "x", 1), 1);
-    tell(FS_LOCKS_LOST, UINT64_MAX);
+    const struct fs_command take = foreign_command(FS_LOCK, flags_of(FLOCK), 0, LOCK_END_MAX);
+    cr_assert_eq(local_backend_expire(b, &take).verdict, FS_LOCK_GRANTED);
     cr_expect(write(locked, "y", 1) < 0 && errno == EIO);
     cr_expect(ftruncate(locked, 0) < 0 && errno == EIO);
     cr_expect(pread(locked, &byte, 1, 0) < 0 && errno == EIO);
     cr_expect(copy_file_range(locked, &(off_t){0}, quiet, &(off_t){9}, 1, 0) < 0 && errno == EIO);
     cr_expect_eq(lock(locked, FLOCK, F_WRLCK, false), EIO);
-    cr_expect_eq(write(quiet, "z", 1), 1);
-    cr_expect_eq(write(gone, "z", 1), 1);
+    /* A fence also stops the other descriptors of the owner's service. */
+    const int error = store_level(local_backend_store(b)) >= LEVEL_SEVENTH ? EIO : 0;
+    cr_expect_eq(write(quiet, "z", 1) == 1 ? 0 : errno, error);
+    cr_expect_eq(write(gone, "z", 1) == 1 ? 0 : errno, error);
     close(locked);
     locked = open("file", O_RDWR);
     cr_expect_eq(write(locked, "x", 1), 1);

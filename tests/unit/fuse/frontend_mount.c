@@ -223,7 +223,13 @@ static void do_names(void)
     expect_errno(EEXIST, rename_with("two", "three", RENAME_NOREPLACE));
     cr_expect_eq(rename_with("two", "three", RENAME_EXCHANGE), 0);
     expect_whole("three", "two");
-    expect_errno(EINVAL, rename_with("two", "three", RENAME_WHITEOUT));
+    if (store_level(local_backend_store(backend)) < LEVEL_SECOND) {
+        expect_errno(EINVAL, rename_with("two", "three", RENAME_WHITEOUT));
+    } else {
+        cr_expect_eq(rename_with("two", "moved", RENAME_WHITEOUT), 0);
+        cr_expect(stat("two", &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == 0);
+        cr_expect_eq(rename("moved", "two"), 0);
+    }
     cr_expect_eq(rename("two", "three"), 0);
     expect_whole("three", "one");
     cr_expect_eq(link("three", "d/four"), 0);
@@ -555,7 +561,6 @@ static void expect_author(const char *path, const char *author)
     cr_expect_str_eq(value, author);
 }
 
-/* There are no members here: authors have no name. */
 Test(frontend_mount, a_file_tells_which_host_changed_it_last_and_when_but_lists_neither)
 {
     start_in(&at_once);
@@ -563,15 +568,19 @@ Test(frontend_mount, a_file_tells_which_host_changed_it_last_and_when_but_lists_
     write_whole("a", "mine");
     uint64_t before = slot_of("a");
     cr_expect_eq(before, store_applied(local_backend_store(backend)));
-    expect_author("a", "0000000000000001");
+    expect_author("a", "local");
     foreign_write(ino_of("a"), 0, "theirs");
     cr_expect_eq(slot_of("a"), before + 1);
-    expect_author("a", "0000000000000002");
+    expect_author("a", "foreign");
     cr_expect_eq(slot_of("."), before - 1, "the write of a file changes no directory");
     cr_expect_eq(listxattr("a", list, sizeof(list)), 0);
     expect_errno(EOPNOTSUPP, setxattr("a", "paxfs.slot", "1", 1, 0));
     expect_errno(EOPNOTSUPP, removexattr("a", "paxfs.author"));
     expect_errno(EOPNOTSUPP, getxattr("a", "paxfs.other", list, sizeof(list)));
+    foreign((struct fs_command){.op = FS_REMOVE, .node = FOREIGN_NODE});
+    for (int i = 0; i <= WINDOW; i++) /* until the removal takes effect */
+        foreign((struct fs_command){.op = FS_FORGET});
+    expect_author("a", "0000000000000002"); /* only members have a name */
 }
 
 /* ---- unlinked but open ---- */

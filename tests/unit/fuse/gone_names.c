@@ -22,8 +22,8 @@ static void hold(uint64_t ino)
 /* /file, /dir/inner/ and /other/, all held, on a host that then misses what happens. */
 static void setup(void)
 {
-    store_fixture_init_at(&former, 1, LEVEL_FIRST);
-    store_fixture_init_at(&now, 1, LEVEL_FIRST);
+    store_fixture_init(&former);
+    store_fixture_init(&now);
     held = inode_refs_new();
     mount = inode_refs_begin(held, NULL);
     hold(file = made(op_create(&now, ROOT, "file", 0644, 0)));

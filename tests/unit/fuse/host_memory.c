@@ -11,7 +11,6 @@
 
 #include "base/level.h"
 #include "fs/fuse/locks/host_memory.h"
-#include "fs/store/records/state.h"
 #include "tests/support/local_backend.h"
 
 enum { PLACE = 128 };
@@ -98,7 +97,7 @@ Test(host_memory, belongs_to_the_host_that_locks_it_first)
     apply_remote(FS_LOCK, fd);
     cr_expect_eq(share(fd), EAGAIN);
     apply_remote(FS_UNLOCK, fd);
-    for (int i = 0; i < 5000 && !is_free(fd); i++) /* the refused lock is being released */
+    while (!is_free(fd)) /* the refused lock is being released */
         usleep(1000);
     cr_expect_eq(share(fd), 0);
     close(fd);
@@ -122,10 +121,15 @@ Test(host_memory, does_not_affect_other_files)
     close(fd);
 }
 
-static void lose_locks(void)
+/* From LEVEL_SEVENTH on, a lock outlives its session, and a revocation would fence all files of
+ * this process. Breaking the lock affects only the database. */
+static void lose_lock(int fd)
 {
-    struct fs_change lost = {.kind = FS_LOCKS_LOST, .node = LOCAL_NODE, .nonce = UINT64_MAX};
-    frontend_on_change(local_backend_frontend(backend), &lost);
+    const struct fs_command c = {.op = FS_LOCK_BREAK, .ino = ino_of(fd)};
+    if (store_level(local_backend_store(backend)) >= LEVEL_SEVENTH)
+        cr_assert_eq(local_backend_apply(backend, &c).error, 0);
+    else
+        (void)local_backend_expire(backend, &(struct fs_command){.op = FS_FORGET});
 }
 
 Test(host_memory, losing_the_lock_fences_writes_to_the_sqlite_wal)
@@ -133,12 +137,28 @@ Test(host_memory, losing_the_lock_fences_writes_to_the_sqlite_wal)
     int memory = make("a.db-shm"), log = make("a.db-wal"), other = make("other");
     cr_assert_eq(share(memory), 0);
     cr_expect_eq(write(log, "x", 1), 1);
-    lose_locks();
+    lose_lock(memory);
     cr_expect(write(log, "y", 1) < 0 && errno == EIO);
     cr_expect_eq(write(other, "y", 1), 1);
     close(memory), close(log), close(other);
     log = make("a.db-wal");
     cr_expect_eq(write(log, "z", 1), 1);
+    close(log);
+}
+
+Test(host_memory, the_old_sqlite_wal_stays_unwritable_after_another_host_took_the_database)
+{
+    local_backend_require(backend, LEVEL_SEVENTH);
+    int memory = make("a.db-shm"), log = make("a.db-wal");
+    cr_assert_eq(share(memory), 0);
+    struct fs_command take = {.op = FS_LOCK, .ino = ino_of(memory)};
+    take.lock = (struct fs_lock){
+        .owner = 7, .handle = 7, .id = 1, .end = LOCK_END_MAX, .flags = FS_LOCK_EXCLUSIVE};
+    cr_assert_eq(local_backend_expire(backend, &take).verdict, FS_LOCK_GRANTED);
+    cr_expect(write(log, "x", 1) < 0 && errno == EIO);
+    close(memory);
+    close(make("other")); /* waits for the end of the fence */
+    cr_expect(write(log, "x", 1) < 0 && errno == EIO);
     close(log);
 }
 
@@ -150,7 +170,7 @@ Test(host_memory, losing_the_lock_fences_writes_to_the_lmdb_data)
         int memory = make(names[i][0]), data = make(names[i][1]);
         cr_assert_eq(share_at(memory, 0), 0);
         cr_expect_eq(write(data, "x", 1), 1);
-        lose_locks();
+        lose_lock(memory);
         cr_expect(write(data, "y", 1) < 0 && errno == EIO, "%s", names[i][1]);
         close(memory), close(data);
     }
@@ -168,7 +188,7 @@ Test(host_memory, is_found_in_the_store_for_a_caller_with_pid_0)
         {"b-shm", NULL, 0, false},         {"records", NULL, PLACE, false},
     };
     struct look look;
-    local_backend_store(backend)->membership.level = LEVEL_THIRD; /* files know their directory */
+    local_backend_require(backend, LEVEL_THIRD); /* files know their directory */
     cr_assert_eq(look_init(&look, local_backend_store(backend), NULL), 0);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct fs_lock lock = {.start = cases[i].byte, .end = cases[i].byte};

@@ -61,11 +61,10 @@ static uint64_t apply(struct fs_command c)
 /* The buffer belongs to the node of local_backend_apply(), which has claimed "dir". */
 static void setup(void)
 {
-    backend = local_backend_start(&(struct local_backend_config){.lends_nothing = true});
+    backend = local_backend_start(
+        &(struct local_backend_config){.lends_nothing = true, .level_min = LEVEL_FOURTH});
     local_backend_unmount(backend);
     struct store *store = local_backend_store(backend);
-    store->membership.level = LEVEL_FOURTH;
-    store->membership.ahead = AHEAD_ON;
     dir = apply(named(FS_MKDIR, FS_ROOT_INO, "dir"));
     apply(named(FS_CREATE, dir, "old"));
     apply(named(FS_CREATE, FS_ROOT_INO, "file"));
