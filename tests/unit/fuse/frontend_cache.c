@@ -30,8 +30,10 @@ static void stop(void)
     local_backend_stop(backend);
 }
 
+/* Criterion calls this after the suite's start(). */
 static void start_write_behind(void)
 {
+    stop();
     backend =
         local_backend_start(&(struct local_backend_config){.ticks = true, .works_ahead = true});
     cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
@@ -94,15 +96,15 @@ static struct seen observe(void)
 /* Repeat the calls until the kernel serves them without a request. */
 static struct seen observe_until_cached(void)
 {
-    struct seen seen = observe();
-    uint64_t before = 0;
-    for (int i = 0; i < 200 && before != requests(); i++) {
-        before = requests();
-        seen = observe();
+    for (int i = 0; i < 3000; i++) {
+        uint64_t before = requests();
+        struct seen seen = observe();
+        if (requests() == before)
+            return seen;
         pass(i % 10 == 9 ? 100 : 0);
     }
-    cr_expect_eq(before, requests(), "the kernel still sends requests");
-    return seen;
+    cr_expect_fail("the kernel still sends requests");
+    return observe();
 }
 
 Test(frontend_cache, unchanged_files_cost_no_requests)

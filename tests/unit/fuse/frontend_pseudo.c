@@ -124,7 +124,9 @@ Test(frontend_pseudo, what_is_open_is_bounded_and_closing_makes_room)
     cr_expect_eq(errno, ENFILE);
     cr_expect_eq(count, 5); /* of 3 MiB in 16 */
     close(fds[--count]);
-    fds[count] = open(".paxfs/status", O_RDONLY);
+    /* The kernel sends RELEASE after close() has returned. The suite has a time limit. */
+    while ((fds[count] = open(".paxfs/status", O_RDONLY)) < 0 && errno == ENFILE)
+        usleep(1000);
     cr_expect_geq(fds[count++], 0);
     while (count > 0)
         close(fds[--count]);
