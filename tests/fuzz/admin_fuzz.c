@@ -15,11 +15,13 @@ static uv_loop_t loop;
 static struct admin_server *server;
 static char dir[80], path[100];
 static FILE *nowhere;
+static bool has_request;
 
 static void on_request(void *context, struct admin_request *r, const char *method,
                        const msgpack_object *params, int fd)
 {
     (void)context;
+    has_request = true;
     ASSERT(fd == -1 && strlen(method) < 32);
     ASSERT(params->type == MSGPACK_OBJECT_MAP || params->type == MSGPACK_OBJECT_NIL);
     admin_print_json(nowhere, params);
@@ -45,6 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     if (!server)
         open_server();
+    has_request = false;
     struct sockaddr_un a = {.sun_family = AF_UNIX};
     snprintf(a.sun_path, sizeof a.sun_path, "%s", path);
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);
@@ -59,6 +62,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         n = recv(fd, answer, sizeof answer, MSG_DONTWAIT);
     } while (n > 0 || (n < 0 && errno == EAGAIN)); /* it must hang up: nothing more comes */
     close(fd);
+    fuzz_count_input(has_request);
     return 0;
 }
 
@@ -88,9 +92,14 @@ static void on_closed(void *context)
     (void)context;
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(1500, 10000);
+}
+
 int main(int argc, char **argv)
 {
-    int rc = fuzz_main(argc, argv, 4, 50000, seed_input);
+    int rc = fuzz_main(argc, argv, 4, 50000, seed_input, state_minimums);
     admin_server_close(server, on_closed, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
     uv_loop_close(&loop);

@@ -61,6 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     struct checkpoint c;
     int rc = checkpoint_load(dir, &c);
     ASSERT(rc == 0 || rc == -EBADMSG);
+    fuzz_count_input(rc == 0);
     if (rc == 0) {
         ASSERT(strlen(c.name) < sizeof c.name && !strchr(c.name, '/'));
         save_again(&c, file, size);
@@ -88,9 +89,14 @@ static void seed_input(uint32_t index, struct buffer *out)
     buffer_append(out, file, size);
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(300, 5000);
+}
+
 int main(int argc, char **argv)
 {
-    int rc = fuzz_main(argc, argv, 4, 20000, seed_input);
+    int rc = fuzz_main(argc, argv, 4, 20000, seed_input, state_minimums);
     unlink(path);
     rmdir(dir);
     return rc;

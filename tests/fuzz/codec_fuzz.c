@@ -2,6 +2,7 @@
  * encoded to the same message again. */
 #include <errno.h>
 #include <msgpack.h>
+#include <sys/param.h>
 
 #include "base/level.h"
 #include "base/assert.h"
@@ -17,6 +18,10 @@ static const uint8_t own_bytes[SUBMITTED_SIZE_MIN];
 static struct command own = {
     .refs = 1, .size = sizeof own_bytes, .node = 1, .epoch = 2, .sequence = 3, .bytes = own_bytes};
 static const struct submitted submitted = {.count = 1, .commands = {&own}};
+
+static struct {
+    uint64_t unwrapped_relays, named_commands;
+} reached;
 
 /* The bytes of a named command are not in the frame. */
 static bool is_in_range(const struct peer_message *m, const struct frame *f)
@@ -64,6 +69,7 @@ static void unwrap(struct decoder *decoder, struct peer_message *m)
     ASSERT(rc == 0 || rc == -EBADMSG || rc == -ENOENT);
     if (rc == 0) {
         ASSERT(m->kind == PEER_PAXOS);
+        reached.unwrapped_relays++;
         decode_again(m);
     }
     int again = codec_decode(decoder, inner, m);
@@ -84,8 +90,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     check_agrees(f);
     int rc = codec_decode(decoder, f, &m);
     ASSERT(rc == 0 || rc == -EBADMSG || rc == -ENOENT);
+    fuzz_count_input(rc == 0);
     if (rc == 0) {
         ASSERT(is_in_range(&m, f));
+        reached.named_commands += own.refs > 1;
         decode_again(&m);
         if (m.kind == PEER_RELAY)
             unwrap(decoder, &m);
@@ -97,6 +105,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 }
 
 #ifndef PAXFS_LIBFUZZER
+enum { MESSAGES = WIRE_SAMPLES + 1 };
+
 static struct wire_samples *samples;
 
 static int encode_abridged(struct buffer *out)
@@ -111,20 +121,31 @@ static int encode_abridged(struct buffer *out)
     bool is_abridged = submitted_abridge(&received, &m.paxos, &abridged);
     ASSERT(is_abridged);
     m.paxos = abridged.message;
-    return codec_encode(&m, LEVEL_FINISHED, out);
+    return codec_encode(&m, level_known(), out);
 }
 
+/* Each message at each feature level, and as often again at the current one. */
 static void seed_input(uint32_t index, struct buffer *out)
 {
-    int rc = index == WIRE_SAMPLES ? encode_abridged(out)
-                                   : codec_encode(&samples->messages[index], LEVEL_FINISHED, out);
+    const uint32_t sample = index % MESSAGES;
+    const uint32_t level = MIN(LEVEL_FIRST + index / MESSAGES, level_known());
+    int rc = sample == WIRE_SAMPLES ? encode_abridged(out)
+                                    : codec_encode(&samples->messages[sample], level, out);
     ASSERT(rc == 0);
+}
+
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(15000, 250000);
+    EXPECT_REACHED(unwrapped_relays, 400);
+    EXPECT_REACHED(named_commands, 300);
 }
 
 int main(int argc, char **argv)
 {
     samples = wire_samples_new(4, 12, 99);
-    int rc = fuzz_main(argc, argv, WIRE_SAMPLES + 1, 1000000, seed_input);
+    int rc =
+        fuzz_main(argc, argv, 2 * level_known() * MESSAGES, 1000000, seed_input, state_minimums);
     wire_samples_free(samples);
     return rc;
 }

@@ -68,6 +68,7 @@ static void on_request(void *context, const struct grpc_request *request)
             read_listing((Csi__ListVolumesRequest *)message, &reply);
     }
     ASSERT(reply.status == GRPC_OK ? message != NULL : *reply.error != '\0');
+    fuzz_count_input(reply.status == GRPC_OK);
     if (context) {
         ASSERT(grpc_timeout_ns(*(struct grpc **)context, request->stream, INT64_MAX) <= INT64_MAX);
         accepted_count += reply.status == GRPC_OK;
@@ -133,15 +134,16 @@ static void seed_input(uint32_t index, struct buffer *out)
     }
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(2000, 50000);
+    expect_reached("accepted_on_a_connection", accepted_count, 800);
+}
+
 int main(int argc, char **argv)
 {
-    for (uint32_t i = 0; i < 2 * EXAMPLE_COUNT; i++) {
-        struct buffer input = {0};
-        seed_input(i, &input);
-        LLVMFuzzerTestOneInput(input.bytes, input.size);
-        buffer_deinit(&input);
-    }
+    fuzz_unchanged(2 * EXAMPLE_COUNT, seed_input);
     ASSERT(accepted_count == 2 * EXAMPLE_COUNT);
-    return fuzz_main(argc, argv, 2 * EXAMPLE_COUNT, 30000, seed_input);
+    return fuzz_main(argc, argv, 2 * EXAMPLE_COUNT, 30000, seed_input, state_minimums);
 }
 #endif

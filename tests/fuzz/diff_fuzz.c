@@ -35,8 +35,8 @@ static void make_stores(void)
     static struct tree_snapshot_history h;
     tree_snapshot_history_init(&h, 1);
     tree_snapshot_history_add_prelude(&h);
-    store_fixture_init_at(&donor, 1, LEVEL_FIRST);
-    store_fixture_raise(&donor, LEVEL_SIXTH);
+    store_fixture_init(&donor);
+    store_fixture_require(&donor, LEVEL_SIXTH);
     store_diff_build_sums(&donor);
     store_fixture_init_blank(&receiver);
     apply_history(&h, COMMANDS);
@@ -104,6 +104,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         disk_hook = NULL;
         ASSERT(!is_final && (rc == -ENOSPC || rc == -EBADMSG));
     }
+    fuzz_count_input(rc == -ENOSPC);
     store_diff_end(&transfer);
     diff_discard(receiver.store);
     ASSERT(same_digest(store_fixture_digest_recompute(&receiver), old_digest));
@@ -118,10 +119,15 @@ static void seed_input(uint32_t index, struct buffer *out)
     buffer_append(out, piece, sizeof piece);
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(20, 35);
+}
+
 int main(int argc, char **argv)
 {
     make_stores();
-    int rc = fuzz_main(argc, argv, 1000, 300, seed_input);
+    int rc = fuzz_main(argc, argv, 1000, 300, seed_input, state_minimums);
     store_fixture_deinit(&donor);
     store_fixture_deinit(&receiver);
     return rc;

@@ -19,8 +19,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     enum docker_call call = (enum docker_call)((uint8_t)(bytes[0] - '0') % DOCKER_CALL_COUNT);
     struct docker_request request;
     struct volume_error error;
-    if (docker_request_parse(call, (const char *)bytes + 1, size - 1, &request, &error) ==
-        VOLUME_OK) {
+    const bool is_accepted = docker_request_parse(call, (const char *)bytes + 1, size - 1, &request,
+                                                  &error) == VOLUME_OK;
+    fuzz_count_input(is_accepted);
+    if (is_accepted) {
         ASSERT((request.name[0] != '\0') == (call >= DOCKER_CREATE));
         ASSERT(stays_inside(request.name));
         ASSERT(stays_inside(request.options.from));
@@ -49,8 +51,14 @@ static void seed_input(uint32_t index, struct buffer *out)
     buffer_append(out, seeds[index], strlen(seeds[index]));
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(2000, 50000);
+}
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, sizeof seeds / sizeof seeds[0], 200000, seed_input);
+    return fuzz_main(argc, argv, sizeof seeds / sizeof seeds[0], 200000, seed_input,
+                     state_minimums);
 }
 #endif

@@ -8,6 +8,10 @@
 
 enum { SIZE_MAX_HERE = 4096 };
 
+static struct {
+    uint64_t frames_joined_from_parts;
+} reached;
+
 static void append(struct buffer *b, const void *bytes, size_t size)
 {
     int rc = buffer_append(b, bytes, size);
@@ -48,6 +52,7 @@ static bool walk(const uint8_t *bytes, size_t size, bool takes_parts, struct buf
         if (parted_size && parted.size == parted_size) {
             append_frame(frames, parted.bytes, parted_size);
             parted.size = parted_size = 0;
+            reached.frames_joined_from_parts++;
         }
     }
     buffer_deinit(&parted);
@@ -87,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         struct buffer expected = {0}, seen = {0};
         bool is_refused = walk(bytes, size, takes_parts, &expected);
         ASSERT(read_pieces(bytes, size, takes_parts, &seen) == is_refused);
+        fuzz_count_input(!is_refused);
         ASSERT(seen.size == expected.size);
         ASSERT(seen.size == 0 || memcmp(seen.bytes, expected.bytes, seen.size) == 0);
         buffer_deinit(&expected);
@@ -122,8 +128,14 @@ static void seed_input(uint32_t index, struct buffer *out)
     }
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(10000, 20000);
+    EXPECT_REACHED(frames_joined_from_parts, 800);
+}
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, 64, 50000, seed_input);
+    return fuzz_main(argc, argv, 64, 50000, seed_input, state_minimums);
 }
 #endif

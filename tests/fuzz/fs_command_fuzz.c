@@ -1,6 +1,6 @@
 /* Bytes into fs_command_decode and fs_outcome_decode: never read outside of them, and what decodes
  * encodes to the same bytes again. A stripped copy lacks the file data and nothing else. A few
- * seconds from fixed seeds; PAXFS_LIBFUZZER builds the entry for libFuzzer instead. */
+ * seconds from PAXFS_SEED; PAXFS_LIBFUZZER builds the entry for libFuzzer instead. */
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,11 +11,20 @@
 #include "consensus/state/membership.h"
 #include "fs/command.h"
 #include "fs/stripped.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/tree_snapshot_history.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
 
 static uint8_t again[COMMAND_SIZE_MAX], change[COMMAND_SIZE_MAX];
+
+enum { OP_CODES = 128 };
+
+static struct {
+    uint64_t accepted, refused, outcomes, stripped_copies, changes_in_write_behind;
+    uint64_t ops[OP_CODES];
+} reached;
 
 static void check_views(const struct fs_command *c, const uint8_t *bytes, size_t size)
 {
@@ -46,6 +55,7 @@ static void check_ahead(const struct fs_command *ahead)
     for (const uint8_t *at = changes.at; changes.left > 0; at = changes.at) {
         if (fs_ahead_take(&changes, &time_ns, &c))
             return;
+        reached.changes_in_write_behind++;
         check_views(&c, at, (size_t)(changes.at - at));
         size_t change_size = fs_command_encode(&c, change, sizeof change);
         size = fs_ahead_put(again, size, AHEAD_DATA_MAX, time_ns, change, change_size);
@@ -103,6 +113,7 @@ static void check_stripping(const uint8_t *bytes, size_t size)
     ASSERT((copy != NULL) == (data.present > 0 && !data.is_malformed));
     if (!copy)
         return;
+    reached.stripped_copies++;
     ASSERT(copy->size == size - data.present && memcmp(copy->bytes, again, copy->size) == 0);
     ASSERT(stripped_bytes(copy) == data.present + data.stripped);
     ASSERT(fs_command_changes(copy->bytes, copy->size) == fs_command_changes(bytes, size));
@@ -115,6 +126,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     struct fs_command c;
     check_stripping(bytes, size);
     if (fs_command_decode(bytes, size, &c) == 0) {
+        reached.accepted++;
+        reached.ops[c.op]++;
         check_views(&c, bytes, size);
         if (c.op == FS_AHEAD)
             check_ahead(&c);
@@ -123,10 +136,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         size_t encoded = fs_command_encode(&c, again, sizeof again);
         ASSERT(encoded == size);
         ASSERT(memcmp(again, bytes, size) == 0);
+    } else {
+        reached.refused++;
     }
     struct fs_outcome o;
-    if (fs_outcome_decode(bytes, size, &o) == 0)
+    if (fs_outcome_decode(bytes, size, &o) == 0) {
+        reached.outcomes++;
         ASSERT(fs_outcome_encode(&o, again, sizeof again) <= OUTCOME_SIZE_MAX);
+    }
     return 0;
 }
 
@@ -165,12 +182,22 @@ static void mutate(struct prng *prng, uint8_t *bytes, size_t *size)
     }
 }
 
-/* One of the commands that change members or the capacity, which no history has. */
-static struct fs_command member_command(struct prng *prng)
+static bool is_op(unsigned code)
+{
+    return strcmp(fs_op_name((enum fs_op)code), "unknown") != 0;
+}
+
+/* A command of any operation, including those that no history has. */
+static struct fs_command command_of_any_op(struct prng *prng)
 {
     static const char text[] = "10.0.0.1:7600", secret[] = "0123456789abcdef";
+    unsigned code;
+    do
+        code = (unsigned)prng_below(prng, OP_CODES);
+    while (!is_op(code));
     return (struct fs_command){
-        .op = (enum fs_op)(FS_INVITE + prng_below(prng, FS_RETURN - FS_INVITE + 1)),
+        .op = (enum fs_op)code,
+        .has_service = fs_op_is_fenceable((enum fs_op)code) && prng_below(prng, 2),
         .nonce = 1 + prng_below(prng, 3),
         .ino = 1 + prng_below(prng, 3),
         .name = text,
@@ -208,17 +235,33 @@ static struct fs_command any_command(struct tree_snapshot_history *history, stru
         c.data_size = 2000;
     c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
     if (number % 4 == 0)
-        c = member_command(prng);
+        c = command_of_any_op(prng);
     if (number % 4 == 1)
         c = ahead_command(&history->base, prng);
     return c;
+}
+
+static bool has_reached_minimums(void)
+{
+    uint64_t rarest = UINT64_MAX;
+    for (unsigned code = 0; code < OP_CODES; code++)
+        if (is_op(code) && reached.ops[code] < rarest)
+            rarest = reached.ops[code];
+    expect_reached("accepted_of_rarest_op", rarest, 15);
+    EXPECT_REACHED(accepted, 10000);
+    EXPECT_REACHED(refused, 15000);
+    EXPECT_REACHED(outcomes, 20);
+    EXPECT_REACHED(stripped_copies, 1000);
+    EXPECT_REACHED(changes_in_write_behind, 10000);
+    return reached_all();
 }
 
 int main(void)
 {
     static struct tree_snapshot_history history;
     static uint8_t bytes[COMMAND_SIZE_MAX + 64];
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+    for (uint64_t index = 0; index < SEEDS; index++) {
+        const uint64_t seed = test_seed() + index;
         struct prng prng = {seed};
         tree_snapshot_history_init(&history, seed);
         for (int i = 0; i < COMMANDS; i++) {
@@ -239,7 +282,7 @@ int main(void)
         }
     }
     printf("seeds=%d inputs=%d\n", SEEDS, SEEDS * COMMANDS * 3);
-    return 0;
+    return has_reached_minimums() ? 0 : 1;
 }
 
 #endif

@@ -22,14 +22,17 @@ enum { LEVELS = 2, VARIANTS = 2 * LEVELS * FILES, CHANGE_SIZE = 5, DATA_MAX = 40
 
 static struct buffer backups[LEVELS][FILES];
 
+static struct {
+    uint64_t salvaged_with_losses[LEVELS];
+} reached;
+
 static void make_backups(uint32_t level, struct buffer files[FILES])
 {
     static struct fs_history h;
     static struct store_fixture f;
     struct tree_snapshot snapshots[FILES];
     fs_history_init(&h, 1);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, level);
+    store_fixture_init_at(&f, 1, level);
     for (int file = FULL; file < FILES; file++) {
         for (int i = 0; i < 120; i++) {
             struct fs_command c = fs_history_next(&h);
@@ -89,8 +92,10 @@ static void correct_blocks(struct buffer *b)
     }
 }
 
-static void read_both_ways(const struct buffer *files, size_t count, bool checks_store)
+/* Returns true if the salvage has succeeded with losses. */
+static bool read_both_ways(const struct buffer *files, size_t count, bool checks_store)
 {
+    bool has_losses = false;
     static struct store_fixture to;
     char error[TREE_BACKUP_ERROR_SIZE];
     for (int salvages = 0; salvages <= 1; salvages++) {
@@ -99,11 +104,14 @@ static void read_both_ways(const struct buffer *files, size_t count, bool checks
         int rc = salvages ? backup_files_salvage(files, count, &to, &losses)
                           : backup_files_read(files, count, count == 1, &to, error);
         ASSERT(rc == 0 || rc == -EBADMSG);
-        if (rc == 0 && (checks_store || losses.count > 0))
+        fuzz_count_input(rc == 0);
+        has_losses = rc == 0 && losses.count > 0;
+        if (rc == 0 && (checks_store || has_losses))
             tree_backup_fsck(&to);
         salvage_losses_deinit(&losses);
         store_fixture_deinit(&to);
     }
+    return has_losses;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
@@ -111,8 +119,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     if (backups[0][WHOLE].size == 0) {
         if (access("/dev/shm", W_OK) == 0)
             setenv("TMPDIR", "/dev/shm", 0); /* each input creates stores */
-        make_backups(LEVEL_SEVENTH, backups[0]);
-        make_backups(LEVEL_EIGHTH, backups[1]);
+        make_backups(LEVEL_SEVENTH, backups[0]); /* the last format without frames */
+        make_backups(test_level(LEVEL_EIGHTH), backups[1]);
     }
     struct cursor c = cursor_of(bytes, size);
     const unsigned variant = cursor_u8(&c) % VARIANTS, file = variant % FILES;
@@ -128,10 +136,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         correct_blocks(&damaged);
     files[file] = damaged;
     /* A complete store is installed as it is, with any forged file data or range sums. */
-    if (file == WHOLE)
-        read_both_ways(files, 1, !is_forged);
-    else
-        read_both_ways(files + FULL, 2, true);
+    reached.salvaged_with_losses[is_framed] += file == WHOLE
+                                                   ? read_both_ways(files, 1, !is_forged)
+                                                   : read_both_ways(files + FULL, 2, true);
     buffer_deinit(&damaged);
     return 0;
 }
@@ -144,8 +151,15 @@ static void seed_input(uint32_t index, struct buffer *out)
         buffer_append(out, &(uint8_t){(uint8_t)prng_next(&r)}, 1);
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(50, 40);
+    expect_reached("salvaged_without_frames", reached.salvaged_with_losses[0], 15);
+    expect_reached("salvaged_with_frames", reached.salvaged_with_losses[1], 6);
+}
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, SEEDS, 200, seed_input);
+    return fuzz_main(argc, argv, SEEDS, 200, seed_input, state_minimums);
 }
 #endif

@@ -6,7 +6,13 @@
 #include "rpc/security.h"
 #include "tests/support/mutate.h"
 
+enum { ALERT_SIZE_MAX = 32 }; /* a TLS record that only reports an error */
+
 static const struct cluster_key key = {1, "of the fuzz"};
+
+static struct {
+    uint64_t answered_hellos;
+} reached;
 
 static struct security *shared(void)
 {
@@ -48,6 +54,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
             break;
     }
     ASSERT(channel_out(c)->size < 4096);
+    fuzz_count_input(!channel_error(c)); /* accepted: the handshake waits for more bytes */
+    reached.answered_hellos += !(bytes[0] & 1) && channel_out(c)->size > ALERT_SIZE_MAX;
     channel_free(c);
     return 0;
 }
@@ -77,8 +85,14 @@ static void seed_input(uint32_t index, struct buffer *out)
     channel_free(b);
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(400, 1200);
+    EXPECT_REACHED(answered_hellos, 40);
+}
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, 16, 6000, seed_input);
+    return fuzz_main(argc, argv, 16, 6000, seed_input, state_minimums);
 }
 #endif

@@ -14,6 +14,7 @@
 #include "tests/support/tree_snapshot_history.h"
 
 enum { COMMANDS = 60, DATA_MAX = 5000, PIECE_SIZE = 333, SEEDS = 1000, RUNS = 300 };
+enum { UNCHANGED = 4 };
 
 static struct store_fixture receiver;
 static struct store_copy good;
@@ -28,8 +29,8 @@ static void make_stream(void)
 {
     static struct tree_snapshot_history h;
     struct store_fixture donor;
-    store_fixture_init_at(&donor, 1, LEVEL_FIRST);
-    store_fixture_raise(&donor, LEVEL_FINISHED);
+    store_fixture_init(&donor);
+    store_fixture_require(&donor, LEVEL_FOURTEENTH);
     tree_snapshot_history_init(&h, 1);
     tree_snapshot_history_add_prelude(&h);
     for (int i = 0; i < COMMANDS; i++) {
@@ -57,6 +58,7 @@ static void receive(struct buffer *stream)
     const struct store_copy c = {stream->bytes, stream->size, good.node};
     const int rc = stub_copy_install(&c, PIECE_SIZE, &receiver);
     buffer_deinit(stream);
+    fuzz_count_input(rc == 0);
     if (rc == 0) {
         ASSERT(memcmp(receiver.store->meta.sum, good_sum, sizeof good_sum) == 0);
         ASSERT(store_fixture_is_sound(&receiver));
@@ -101,9 +103,15 @@ static void seed_input(uint32_t index, struct buffer *out)
     }
 }
 
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(UNCHANGED, 150);
+}
+
 int main(int argc, char **argv)
 {
     make_stream();
-    return fuzz_main(argc, argv, SEEDS, RUNS, seed_input);
+    fuzz_unchanged(UNCHANGED, seed_input); /* few mutations are harmless */
+    return fuzz_main(argc, argv, SEEDS, RUNS, seed_input, state_minimums);
 }
 #endif

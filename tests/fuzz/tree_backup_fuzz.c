@@ -2,21 +2,29 @@
  * message, or give a store that passes fsck.
  *
  * If the first byte of the input is odd, the rest is the file. Otherwise the rest is the records,
- * which get a correct header and checksum. */
+ * which get a correct header and checksum. The next bit of the first byte selects the full backup:
+ * 0 for LEVEL_SIXTH, and 1 for the current feature level. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/mutate.h"
-#include "tests/support/tree_backup.h"
 
-enum { SEEDS = 16, DATA_MAX = 40 };
+enum { FORMATS = 2, SEEDS = 16, UNCHANGED = 2, DATA_MAX = 40 };
 
-static struct buffer chain[2], deltas[SEEDS];
-static struct tree_header header;
+static struct backups {
+    struct buffer chain[2];
+    struct buffer seeds[SEEDS]; /* inputs without their first byte */
+    struct tree_header header;
+} formats[FORMATS];
+
+static struct {
+    uint64_t accepted[FORMATS];
+} reached;
 
 static void apply_history(struct store_fixture *f, struct fs_history *h, int commands)
 {
@@ -29,43 +37,65 @@ static void apply_history(struct store_fixture *f, struct fs_history *h, int com
     }
 }
 
-static void make_backups(void)
+static bool seed_is_file(uint32_t index)
+{
+    return index % 8 == 0;
+}
+
+static void make_backups_at(uint32_t level, struct backups *b)
 {
     static struct fs_history h;
     static struct store_fixture f;
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0); /* each input creates a store */
     fs_history_init(&h, 1);
-    tree_backup_init_fixture(&f);
+    store_fixture_init_at(&f, 1, level);
     apply_history(&f, &h, 120);
     const struct tree_snapshot base = tree_backup_snapshot(&f, "base");
-    tree_backup_finish(&f, tree_backup_begin(&f, NULL, &base), &chain[0]);
-    for (int i = 0; i < SEEDS; i++) {
+    backup_file_of_export(&f, tree_backup_begin(&f, NULL, &base), &b->chain[0]);
+    for (uint32_t i = 0; i < SEEDS; i++) {
         apply_history(&f, &h, 5);
         const struct tree_snapshot t = tree_backup_snapshot(&f, (char[]){(char)('a' + i), '\0'});
         struct tree_export *e = tree_backup_begin(&f, &base, &t);
-        tree_backup_finish(&f, e, &deltas[i]);
-        header = e->header;
+        if (seed_is_file(i)) {
+            backup_file_of_export(&f, e, &b->seeds[i]);
+        } else {
+            struct buffer blocks = {0};
+            tree_backup_finish(&f, e, &blocks);
+            tree_backup_records(&blocks, &b->seeds[i]);
+            buffer_deinit(&blocks);
+        }
+        b->header = e->header;
     }
     store_fixture_deinit(&f);
+}
+
+static void make_backups(void)
+{
+    if (access("/dev/shm", W_OK) == 0)
+        setenv("TMPDIR", "/dev/shm", 0); /* each input creates a store */
+    make_backups_at(LEVEL_SIXTH, &formats[0]);
+    make_backups_at(test_level(LEVEL_EIGHTH), &formats[1]);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     static struct store_fixture restored;
     char error[TREE_BACKUP_ERROR_SIZE];
-    if (chain[0].size == 0)
+    if (formats[0].chain[0].size == 0)
         make_backups();
     if (size < 2)
         return 0;
+    const unsigned format = bytes[0] / 2 % FORMATS;
+    struct buffer *chain = formats[format].chain;
     chain[1].size = 0;
     if (bytes[0] % 2)
         ASSERT(buffer_append(&chain[1], bytes + 1, size - 1) == 0);
     else
-        tree_backup_forge(&header, bytes + 1, size - 1, &chain[1]);
+        tree_backup_forge(&formats[format].header, bytes + 1, size - 1, &chain[1]);
     store_fixture_init_blank(&restored);
     int rc = tree_backup_unpack(chain, 2, &restored, error);
     ASSERT(rc == 0 || (rc == -EBADMSG && strncmp(error, "1: ", 3) == 0 && strchr(error, ';')));
+    fuzz_count_input(rc == 0);
+    reached.accepted[format] += rc == 0;
     if (rc == 0)
         tree_backup_fsck(&restored);
     store_fixture_deinit(&restored);
@@ -75,18 +105,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 #ifndef PAXFS_LIBFUZZER
 static void seed_input(uint32_t index, struct buffer *out)
 {
-    const uint8_t is_file = index % 8 == 0;
-    const struct buffer *delta = &deltas[index % SEEDS];
-    buffer_append(out, &is_file, 1);
-    if (is_file)
-        buffer_append(out, delta->bytes, delta->size);
-    else
-        tree_backup_records(delta, out);
+    const uint32_t format = index % FORMATS;
+    const uint8_t first = (uint8_t)(2 * format + seed_is_file(index / FORMATS));
+    const struct buffer *seed = &formats[format].seeds[index / FORMATS];
+    buffer_append(out, &first, 1);
+    buffer_append(out, seed->bytes, seed->size);
+}
+
+static void state_minimums(void)
+{
+    fuzz_expect_inputs(FORMATS * UNCHANGED, 150);
+    expect_reached("accepted_at_sixth_level", reached.accepted[0], UNCHANGED);
+    expect_reached("accepted_at_current_level", reached.accepted[1], UNCHANGED);
 }
 
 int main(int argc, char **argv)
 {
     make_backups();
-    return fuzz_main(argc, argv, SEEDS, 500, seed_input);
+    fuzz_unchanged(FORMATS * UNCHANGED, seed_input); /* few mutations are harmless */
+    return fuzz_main(argc, argv, FORMATS * SEEDS, 500, seed_input, state_minimums);
 }
 #endif

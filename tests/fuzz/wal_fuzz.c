@@ -17,6 +17,7 @@
 #include "base/prng.h"
 #include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum { SEGMENT = 32 * 1024, RECORDS = 120, SLOTS = 90, SIZE_MAX_BYTES = 1500 };
@@ -27,7 +28,9 @@ static struct {
 } written[RECORDS];
 
 static uint64_t round_max, slot_collected;
-static uint64_t opened, refused, cut;
+static struct {
+    uint64_t accepted, accepted_and_compared, refused, torn_tails;
+} reached;
 static uint64_t seed_shown, image_shown;
 
 #define CHECK(condition)                                                                           \
@@ -99,12 +102,13 @@ static void try_open(struct memdisk *d)
     struct wal *w;
     struct wal_recovered recovered;
     if (open_log(d, &w, &recovered) < 0) {
-        refused++;
+        reached.refused++;
         return;
     }
-    opened++;
-    cut += recovered.torn_bytes > 0;
+    reached.accepted++;
+    reached.torn_tails += recovered.torn_bytes > 0;
     if (!may_invent) {
+        reached.accepted_and_compared++;
         CHECK(!recovered.fresh);
         CHECK(recovered.promised.round <= round_max);
         CHECK(recovered.collected <= slot_collected);
@@ -151,6 +155,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 }
 
 #ifndef PAXFS_LIBFUZZER
+enum { IMAGES = 6000 };
+
 static uint64_t salt;
 
 /* ---- a log to be damaged ---- */
@@ -280,7 +286,7 @@ static void feed_inputs(struct memdisk *base, struct prng *p, uint64_t count)
 
 int main(int argc, char **argv)
 {
-    uint64_t seed = test_seed(), images = 6000;
+    uint64_t seed = test_seed(), images = IMAGES;
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);
@@ -298,8 +304,12 @@ int main(int argc, char **argv)
         damage_and_open(base, prng_next(&p));
     feed_inputs(base, &p, images / 2);
     memdisk_free(base);
-    printf("opened %" PRIu64 " with a tail cut off %" PRIu64 " refused %" PRIu64 "\n", opened, cut,
-           refused);
-    return 0;
+    if (images < IMAGES)
+        return 0;
+    EXPECT_REACHED(accepted, 200);
+    EXPECT_REACHED(accepted_and_compared, 80);
+    EXPECT_REACHED(refused, 2000);
+    EXPECT_REACHED(torn_tails, 10);
+    return reached_all() ? 0 : 1;
 }
 #endif

@@ -83,6 +83,30 @@ void mutate(struct buffer *b, struct prng *r)
         mutate_once(b, r);
 }
 
+static uint64_t accepted, refused;
+
+void fuzz_count_input(bool is_accepted)
+{
+    accepted += is_accepted;
+    refused += !is_accepted;
+}
+
+void fuzz_expect_inputs(uint64_t accepted_min, uint64_t refused_min)
+{
+    expect_reached("accepted", accepted, accepted_min);
+    expect_reached("refused", refused, refused_min);
+}
+
+void fuzz_unchanged(uint32_t count, void (*seed_input)(uint32_t index, struct buffer *out))
+{
+    for (uint32_t i = 0; i < count; i++) {
+        struct buffer input = {0};
+        seed_input(i, &input);
+        LLVMFuzzerTestOneInput(input.bytes, input.size);
+        buffer_deinit(&input);
+    }
+}
+
 static char replay[256];
 
 static void on_abort(int signal_number)
@@ -94,8 +118,9 @@ static void on_abort(int signal_number)
 }
 
 int fuzz_main(int argc, char **argv, uint32_t inputs, uint64_t count,
-              void (*seed_input)(uint32_t index, struct buffer *out))
+              void (*seed_input)(uint32_t index, struct buffer *out), void (*state_minimums)(void))
 {
+    const uint64_t full_count = count;
     uint64_t seed = test_seed();
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
@@ -117,5 +142,8 @@ int fuzz_main(int argc, char **argv, uint32_t inputs, uint64_t count,
         LLVMFuzzerTestOneInput(b.bytes, b.size);
     }
     buffer_deinit(&b);
-    return 0;
+    if (count < full_count)
+        return 0;
+    state_minimums();
+    return reached_all() ? 0 : 1;
 }
