@@ -110,7 +110,7 @@ static void *read_main(void *argument)
 int main(void)
 {
     pthread_t threads[READERS + 2];
-    store_fixture_init_at(&fixture, 0, LEVEL_FIRST);
+    store_fixture_init(&fixture);
     file = made(op_create(&fixture, FS_ROOT_INO, "file", 0644, 0));
     other = made(op_create(&fixture, FS_ROOT_INO, "other", 0644, 0));
     first = fixture.slot + 1;

@@ -3,6 +3,7 @@
  * stands still for each install, and a thread that reads. The wire loses and repeats. For the
  * thread sanitizer above all. A fourth host is light, and also takes the state of the second. */
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -19,6 +20,8 @@
 #include "node/transfer/snapshot_send.h"
 #include "node/engine/store_thread.h"
 #include "tests/support/letters.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 enum {
@@ -45,9 +48,12 @@ struct host {
 };
 
 static struct host hosts[HOSTS];
-static struct prng prng = {0x1d872b41};
+static struct prng prng;
 static uint64_t now_ns = 1000 * NS_PER_S;
 static _Atomic bool done;
+static struct {
+    uint64_t lost_messages, repeated_messages, broken_connections, stale_transfers;
+} reached;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t woken;
@@ -84,6 +90,8 @@ static void deliver_all(void)
     struct letter *l;
     while ((l = letters_take())) {
         uint64_t fate = prng_below(&prng, 100);
+        reached.lost_messages += fate < 2;
+        reached.repeated_messages += fate == 2 || fate == 3;
         for (uint32_t i = fate < 2 ? 0 : fate < 4 ? 2 : 1; i > 0; i--)
             deliver(l);
         free(l);
@@ -195,8 +203,11 @@ static void on_whole(void *context, uint32_t level)
 {
     (void)level;
     struct host *h = context;
-    if (++h->wholes % STALE_EVERY == 0)
+    if (++h->wholes % STALE_EVERY == 0) {
         decide(h, store_applied(hosts[0].fixture.store));
+        while (store_applied(h->fixture.store) < h->decided) /* a pause would overtake the slots */
+            sched_yield();
+    }
     store_thread_pause(h->store_thread);
 }
 
@@ -219,6 +230,7 @@ static void on_installed(void *context, bool is_installed)
     struct host *h = context;
     h->installs += is_installed;
     h->stales += !is_installed;
+    reached.stale_transfers += !is_installed;
     uint64_t applied = store_applied(h->fixture.store);
     pending_applied(h->pending, applied);
     if (h->decided < applied)
@@ -233,7 +245,7 @@ static void open_host(struct host *h, uint64_t node)
 {
     h->node = node;
     if (node == 1)
-        store_fixture_init_at(&h->fixture, HOSTS, LEVEL_FIRST);
+        store_fixture_init_cluster(&h->fixture, HOSTS);
     else
         store_fixture_init_with(&h->fixture, node == LIGHT_NODE ? STORE_LIGHT : 0);
     struct snapshot_send_edges send = {.context = h,
@@ -308,6 +320,7 @@ static void tend(struct host *h)
     if (before > h->decided + LAG)
         decide(h, h->decided + 1);
     if (prng_below(&prng, 300) == 0) { /* the connection breaks */
+        reached.broken_connections++;
         snapshot_receive_on_gone(h->receive, donor->node, now_ns);
         snapshot_send_on_gone(donor->send, h->node);
     }
@@ -327,8 +340,15 @@ static void turn(void)
     pthread_mutex_unlock(&lock);
 }
 
+static bool has_met_all_faults(void)
+{
+    return reached.lost_messages > 0 && reached.repeated_messages > 0 &&
+           reached.broken_connections > 0 && reached.stale_transfers > 0;
+}
+
 int main(void)
 {
+    prng = (struct prng){test_seed_from(0x1d872b41)};
     signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     wait_init(&woken);
     for (uint32_t i = 0; i < HOSTS; i++)
@@ -338,11 +358,17 @@ int main(void)
         turn();
         i += hosts[i].installs >= INSTALLS;
     }
+    for (uint32_t turns = 0; turns < TURNS_MAX / 10 && !has_met_all_faults(); turns++)
+        turn();
     atomic_store(&done, true);
     for (uint32_t i = 1; i < HOSTS; i++)
         printf("node=%u installs=%u stales=%u\n", i + 1, hosts[i].installs, hosts[i].stales);
     for (uint32_t i = HOSTS; i > 0; i--)
         close_host(&hosts[i - 1]);
     letters_clear();
-    return 0;
+    EXPECT_REACHED(lost_messages, 1);
+    EXPECT_REACHED(repeated_messages, 1);
+    EXPECT_REACHED(broken_connections, 1);
+    EXPECT_REACHED(stale_transfers, 1);
+    return reached_all() ? 0 : 1;
 }

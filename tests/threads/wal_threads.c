@@ -10,6 +10,8 @@
 #include "base/prng.h"
 #include "state/wal/wal_thread.h"
 #include "state/wal/wal_internal.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_fixture.h"
 
 enum { RECORDS = 3000, SEGMENT = 256 * 1024, PAYLOAD_MAX = 5000 };
@@ -18,6 +20,9 @@ static _Atomic uint64_t durable;
 static _Atomic uint32_t reads;
 static _Atomic bool done;
 static uint8_t payload[PAYLOAD_MAX];
+static struct {
+    uint64_t commits, collections, records_read;
+} reached;
 
 static void on_durable(void *context, uint64_t number)
 {
@@ -36,6 +41,7 @@ static void on_read(void *context, uint32_t to, uint64_t slot_first, struct pval
         ASSERT(pvalues[i].command->sequence == pvalues[i].slot);
         command_unref(pvalues[i].command);
     }
+    reached.records_read += count;
     reads++;
 }
 
@@ -77,18 +83,20 @@ static void *look(void *argument)
 
 static uint32_t run(struct wal_thread *l)
 {
-    struct prng p = {5};
+    struct prng p = {test_seed_from(5)};
     uint32_t asked = 0;
     for (uint64_t number = 1; number <= RECORDS; number++) {
         append(l, number, (uint32_t)prng_below(&p, PAYLOAD_MAX));
         uint64_t dice = prng_below(&p, 16);
         if (dice < 6) {
             wal_thread_commit(l);
+            reached.commits++;
         } else if (dice == 6) {
             wal_thread_read(l, 1, prng_below(&p, number) + 1, number);
             asked++;
         } else if (dice == 7 && number > 500) {
             wal_thread_collect(l, number - 500);
+            reached.collections++;
         }
     }
     return asked;
@@ -120,5 +128,8 @@ int main(void)
     wal_close(w);
     remove_tree(dir);
     printf("%d records, %u reads\n", RECORDS, asked);
-    return 0;
+    EXPECT_REACHED(commits, 300);
+    EXPECT_REACHED(collections, 40);
+    EXPECT_REACHED(records_read, 500);
+    return reached_all() ? 0 : 1;
 }

@@ -8,6 +8,8 @@
 
 #include "base/prng.h"
 #include "fs/fuse/tables/inode_refs.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 
 static struct inode_refs_shared *shared;
 static struct takeover_mount kept;
@@ -126,7 +128,7 @@ Test(inode_counts, a_duplicate_left_by_an_interrupted_removal_is_dropped)
     cr_expect_eq(next.used, 1);
 }
 
-enum { STAYING = 100, PASSING = 2000 };
+enum { STAYING = 100, PASSING = 2000, KILLS_MIN = 20 };
 
 /* Grows and shrinks the table around the inodes that stay. */
 static _Noreturn void churn(struct inode_counts *table, int started)
@@ -142,12 +144,16 @@ static _Noreturn void churn(struct inode_counts *table, int started)
 
 Test(inode_counts, a_kill_at_any_time_loses_no_inode)
 {
-    struct prng random = {1};
+    struct prng random = {test_seed()};
+    uint64_t kills_during_changes = 0;
     struct inode_counts table = {0};
     inode_counts_share(&table, &shared->shards[0], false);
     for (uint64_t ino = 1; ino <= STAYING; ino++)
         inode_counts_add(&table, ino);
-    for (int round = 0; round < 100; round++) {
+    /* On a busy machine, the child is often killed before it has changed anything. */
+    for (int round = 0; round < 100 || (kills_during_changes < KILLS_MIN && round < 10000);
+         round++) {
+        const size_t used_before = table.used;
         int ends[2];
         char byte;
         cr_assert_eq(pipe(ends), 0);
@@ -166,5 +172,8 @@ Test(inode_counts, a_kill_at_any_time_loses_no_inode)
         cr_assert(inode_counts_share(&table, &shared->shards[0], true));
         for (uint64_t ino = 1; ino <= STAYING; ino++)
             cr_assert(inode_counts_find(&table, ino), "round %d", round);
+        kills_during_changes += table.used != used_before;
     }
+    expect_reached("kills_during_changes", kills_during_changes, KILLS_MIN);
+    cr_assert(reached_all());
 }
