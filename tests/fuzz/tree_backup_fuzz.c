@@ -114,7 +114,7 @@ static void seed_input(uint32_t index, struct buffer *out)
 
 static void state_minimums(void)
 {
-    fuzz_expect_inputs(FORMATS * UNCHANGED, 150);
+    fuzz_expect_inputs((uint64_t)FORMATS * UNCHANGED, 150);
     expect_reached("accepted_at_sixth_level", reached.accepted[0], UNCHANGED);
     expect_reached("accepted_at_current_level", reached.accepted[1], UNCHANGED);
 }
