@@ -414,7 +414,7 @@ Test(dropper, a_queued_notification_is_omitted_only_if_it_precedes_a_truncation)
     cr_expect_eq(ftruncate(file, 1), 0);
     is_blocking = false;
     cr_assert_eq(pthread_join(caller, NULL), 0);
-    cr_expect_eq(cached_size(), 1);
+    cr_assert_eq(cached_size(), 1);
 
     caller = begin_blocked_stat(ino, 50);
     kernel_holds(&local_backend_frontend(backend)->inodes, ino); /* voids the reply */
