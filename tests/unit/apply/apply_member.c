@@ -404,7 +404,8 @@ Test(apply_member, what_became_of_a_command_is_told_as_of_the_snapshot)
     cr_expect_eq(op_mkdir(&f, ROOT, "a", 0755).error, EEXIST);
     cr_expect_eq(outcome_of(1, 1, used + 2, &o), SESSION_REPEATED);
     cr_expect_eq(o.error, EEXIST);
-    cr_expect_eq(outcome_of(1, 1, used + 1, &o), SESSION_SETTLED, "the fixture settles each at once");
+    cr_expect_eq(outcome_of(1, 1, used + 1, &o), SESSION_SETTLED,
+                 "the fixture settles each at once");
     cr_expect_eq(outcome_of(1, 2, 1, &o), SESSION_NEW, "a later epoch");
     cr_expect_eq(outcome_of(5, 1, 1, &o), SESSION_NEW, "a later session");
     cr_expect_eq(outcome_of(1, 1, used + 3, &o), SESSION_NEW);

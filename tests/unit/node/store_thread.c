@@ -18,7 +18,7 @@
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"
 
-enum { ROOT = 1, NODE = 7 }; /* NODE has no session */
+enum { ROOT = 1, NODE = 7 /* has no session */ };
 
 static struct store_fixture f, donor;
 static uint64_t base; /* the last slot of the set-up; the tests count their slots from it */

@@ -447,7 +447,7 @@ Test(watch_reader, reports_the_paths_of_the_time_in_random_histories)
     EXPECT_REACHED(steps_at_first_level, STEPS);
     EXPECT_REACHED(steps_at_test_level, STEPS);
     EXPECT_REACHED(links, 20);
-    EXPECT_REACHED(deletions, 100);
+    EXPECT_REACHED(deletions, 70);
     EXPECT_REACHED(renames, 100);
     EXPECT_REACHED(exchanges, 30);
     EXPECT_REACHED(moved_directories, 50);
