@@ -23,6 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/simulator/cluster_sim.h"
 
@@ -196,6 +197,7 @@ static uint64_t current_seed;
 static const struct profile *current_profile;
 static char program[256];
 static uint64_t settle_ns_max;
+static uint64_t injections[FAULTS + 1]; /* of all histories; the last counts the choices of none */
 
 static void print_replay(void)
 {
@@ -797,6 +799,7 @@ static void fail_minority(struct history *h)
         cluster_fail(h->c, "liveness: a node has not recovered although all nodes are up");
     cluster_run(h->c, LEASE_NS + prng_below(&h->prng, 200 * NS_PER_MS) + 20 * NS_PER_MS);
     cluster_run_until(h->c, 300 * NS_PER_MS, is_any_exposed, NULL);
+    injections[MINORITY]++;
     uint32_t faulty = UINT32_C(1) << leader_or_any(h);
     faulty |= some_of(h, all & ~faulty, (uint32_t)prng_below(&h->prng, (h->nodes - 1) / 2));
     for (uint32_t left = faulty; left != 0; left &= left - 1)
@@ -935,6 +938,7 @@ static void inject(struct history *h, enum fault fault)
 {
     struct prng *r = &h->prng;
     uint32_t node = leader_or_any(h), other = any_node(h);
+    injections[fault]++;
     switch (fault) {
     case CRASH:
         crash(h, node);
@@ -1191,7 +1195,7 @@ static void settle(struct history *h)
 struct totals {
     uint64_t histories, steps, calls, slots;
     struct cluster_counts counts;
-    uint64_t held_histories, light_histories;
+    uint64_t held_histories, syncing_histories, old_histories;
     struct cluster_counts held_counts; /* of the histories in which votes are reported */
 };
 
@@ -1273,7 +1277,8 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     if (trace)
         cluster_print_trace(h.c);
     totals->histories++;
-    totals->light_histories += cluster_light_nodes(h.c) != 0;
+    totals->syncing_histories += options.asks_syncs;
+    totals->old_histories += options.version == VERSION_OLD;
     totals->steps += cluster_steps(h.c);
     totals->calls += cluster_calls_done(h.c);
     totals->slots += cluster_decided(h.c);
@@ -1344,39 +1349,59 @@ static bool run_sweep(const struct sweep *s, struct totals *totals)
 }
 
 /* The checks of passed slots prove nothing unless slots pass early and reported votes are lost. */
-static bool report_held(const struct totals *totals)
+static void expect_held(const struct totals *totals)
 {
     enum { HISTORIES_MIN = 200, PASSED_PER_HISTORY_MIN = 5, HISTORIES_PER_DROP_MAX = 4 };
-    const struct cluster_counts *k = &totals->held_counts;
+    const struct cluster_counts reached = totals->held_counts;
     uint64_t histories = totals->held_histories;
-    printf("sim: %" PRIu64 " histories with reported votes: %" PRIu64
-           " slots passed before their decision, %" PRIu64 " reported votes were dropped, %" PRIu64
-           " passed slots were lost in the residual case\n",
-           histories, k->passed_early, k->votes_dropped, k->passed_lost);
-    printf("sim: %" PRIu64 " slots were found chosen before their decision\n", k->chosen_early);
-    if (histories < HISTORIES_MIN || (k->passed_early >= histories * PASSED_PER_HISTORY_MIN &&
-                                      k->votes_dropped >= histories / HISTORIES_PER_DROP_MAX))
-        return true;
-    fprintf(stderr, "sim: too few slots passed early, or too few reported votes were dropped\n");
-    return false;
+    if (histories < HISTORIES_MIN)
+        return;
+    EXPECT_REACHED(passed_early, histories * PASSED_PER_HISTORY_MIN);
+    EXPECT_REACHED(votes_dropped, histories / HISTORIES_PER_DROP_MAX);
 }
 
-/* Returns false if the light members of a default sweep did too little to test their rules. */
-static bool report_light(const struct totals *totals, bool is_default)
+static uint32_t rarest_fault(void)
 {
-    enum { EVENTS_MIN = DEFAULT_LIGHT_COUNT / 8 };
-    const struct light_counts *k = &totals->counts.light;
-    printf("sim: light members in %" PRIu64 " histories: %" PRIu64 " commands, %" PRIu64
-           " local reads, %" PRIu64 " slots decided first, %" PRIu64 " snapshots, %" PRIu64
-           " crashes, %" PRIu64 " rejoins\n",
-           totals->light_histories, k->commands, k->reads_local, k->delegated, k->snapshots,
-           k->crashes, k->rejoins);
-    if (!is_default ||
-        (k->commands >= EVENTS_MIN && k->reads_local >= EVENTS_MIN && k->delegated >= EVENTS_MIN &&
-         k->snapshots >= EVENTS_MIN && k->crashes >= EVENTS_MIN && k->rejoins >= EVENTS_MIN))
-        return true;
-    fprintf(stderr, "sim: light members need at least %d events of each kind\n", EVENTS_MIN);
-    return false;
+    uint32_t rarest = 0;
+    for (uint32_t i = 1; i < FAULTS; i++)
+        rarest = injections[i] < injections[rarest] ? i : rarest;
+    return rarest;
+}
+
+/* The minimums of the default sweep, which hold for each of its halves. */
+static void expect_default(const struct totals *totals)
+{
+    enum { LIGHT_EVENTS_MIN = DEFAULT_LIGHT_COUNT / 8 };
+    const struct cluster_counts reached = totals->counts;
+    char fault[64];
+    snprintf(fault, sizeof fault, "fault %u, the rarest", rarest_fault());
+    expect_reached(fault, injections[rarest_fault()], 10);
+    expect_reached("histories of the current version", totals->histories - totals->old_histories,
+                   400);
+    expect_reached("histories with an upgrade", totals->old_histories, 400);
+    expect_reached("histories that ask for syncs", totals->syncing_histories, 100);
+    expect_reached("histories that only report", totals->held_histories - totals->syncing_histories,
+                   100);
+    EXPECT_REACHED(reads, 100000);
+    EXPECT_REACHED(reads_local, 10000);
+    EXPECT_REACHED(reads_distant, DEFAULT_SITE_COUNT);
+    EXPECT_REACHED(changes, 400);
+    EXPECT_REACHED(snapshots, 400);
+    EXPECT_REACHED(snapshots_torn, 40);
+    EXPECT_REACHED(expiries, 60);
+    EXPECT_REACHED(reopened, 5);
+    EXPECT_REACHED(resubmitted, 20);
+    EXPECT_REACHED(chosen_early, 2000);
+    EXPECT_REACHED(passed_lost, 30);
+    EXPECT_REACHED(delegated, totals->histories);
+    EXPECT_REACHED(arbiter_votes, 4000);
+    EXPECT_REACHED(outdated, 20);
+    EXPECT_REACHED(light.commands, LIGHT_EVENTS_MIN);
+    EXPECT_REACHED(light.reads_local, LIGHT_EVENTS_MIN);
+    EXPECT_REACHED(light.delegated, LIGHT_EVENTS_MIN);
+    EXPECT_REACHED(light.snapshots, LIGHT_EVENTS_MIN);
+    EXPECT_REACHED(light.crashes, LIGHT_EVENTS_MIN);
+    EXPECT_REACHED(light.rejoins, LIGHT_EVENTS_MIN);
 }
 
 int main(int argc, char **argv)
@@ -1456,23 +1481,10 @@ int main(int argc, char **argv)
            " calls answered, settled within %.2f s; %.1f s\n",
            totals.histories, totals.steps, (double)totals.steps / took, totals.slots, totals.calls,
            (double)settle_ns_max / 1e9, took);
-    const struct cluster_counts *k = &totals.counts;
-    printf("sim: %" PRIu64 " reads, %" PRIu64 " by read leases; %" PRIu64
-           " changes of voters; %" PRIu64 " snapshots, %" PRIu64 " torn; %" PRIu64
-           " sessions expired, %" PRIu64 " opened anew, %" PRIu64 " commands sent again\n",
-           k->reads, k->reads_local, k->changes, k->snapshots, k->snapshots_torn, k->expiries,
-           k->reopened, k->resubmitted);
-    printf("sim: %" PRIu64 " votes of arbiters, whose base passed a host %" PRIu64 " times\n",
-           k->arbiter_votes, k->outdated);
-    printf("sim: %" PRIu64 " slots were first decided by a follower\n", k->delegated);
-    if (is_default && k->delegated < totals.histories) {
-        fprintf(stderr, "sim: too few decisions were delegated\n");
-        return 1;
-    }
-    printf("sim: %" PRIu64 " reads were local on a distant member\n", k->reads_distant);
-    if (is_default && k->reads_distant < DEFAULT_SITE_COUNT) {
-        fprintf(stderr, "sim: too few reads were local on a distant member\n");
-        return 1;
-    }
-    return report_held(&totals) && report_light(&totals, is_default) ? 0 : 1;
+    fflush(stdout);
+    expect_reached("calls", totals.calls, totals.histories); /* each history ends with one */
+    expect_held(&totals);
+    if (is_default)
+        expect_default(&totals);
+    return reached_all() ? 0 : 1;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "tests/support/simulator/cluster_internal.h"
 
 #define TICK_NS (20 * NS_PER_MS)
@@ -395,6 +396,7 @@ static void begin(struct cluster *c)
         ids[i] = c->nodes[i].id;
     for (uint32_t i = 0; i < c->count; i++) {
         machine_begin(&c->nodes[i].machine, ids, c->count);
+        membership_raise_level(&c->nodes[i].machine.membership, level_known());
         machine_save(&c->nodes[i].machine, &c->nodes[i].checkpoint);
     }
     vector_push(&c->governing, ((struct governing){0, (UINT32_C(1) << c->count) - 1}));
