@@ -72,9 +72,18 @@ Test(scenario, duelling_candidates_do_not_stop_the_cluster)
     end(c);
 }
 
+/* Drops nothing. @context is the mask of the nodes that have asked for a promise. */
+static bool note_candidate(void *context, uint32_t from, uint32_t to, const struct message *m)
+{
+    (void)to;
+    *(uint32_t *)context |= (uint32_t)(m->kind == MESSAGE_P1A) << from;
+    return false;
+}
+
 Test(scenario, candidates_at_the_same_moment_cost_no_second_lease)
 {
-    for (uint64_t seed = 1; seed <= 60; seed++) { /* some are a duel */
+    uint32_t duels = 0;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
         struct cluster_options options = cluster_calm(5, seed);
         options.delay_ns_min = options.delay_ns_max = 5 * NS_PER_MS;
         struct cluster *c = cluster_new(&options);
@@ -82,10 +91,14 @@ Test(scenario, candidates_at_the_same_moment_cost_no_second_lease)
         cr_assert(finishes(c, cluster_increment(c, follower, 0), SOON));
         cluster_run(c, NS_PER_S);
         cluster_crash(c, leader);
+        uint32_t candidates = 0;
+        cluster_filter(c, note_candidate, &candidates);
         uint64_t id = cluster_increment(c, follower, 0);
         cr_expect(finishes(c, id, STALL_NS_MAX), "seed %u", (unsigned)seed);
+        duels += __builtin_popcount(candidates) > 1;
         end(c);
     }
+    cr_expect_geq(duels, 5);
 }
 
 static bool drop_but_questions(void *context, uint32_t from, uint32_t to, const struct message *m)

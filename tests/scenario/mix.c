@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+#include "tests/support/random/reached.h"
+
 enum { MIXES = 40, CALLS_MAX = 64 };
 #define LOAD_BYTES_MAX (8 * MIB) /* of one host's calls */
 
@@ -172,9 +174,18 @@ static void play(struct cluster *c, const struct mix *m)
     serves_within(c, m, crashed, max_ns, "back");
 }
 
+static struct {
+    uint32_t slow_disks, narrow_links, distant_hosts, short_logs, loads;
+} reached;
+
 static void begin(uint64_t seed)
 {
     struct mix m = mix_of(seed);
+    reached.slow_disks += m.pace.sync_ns > 0;
+    reached.narrow_links += m.pace.bits_per_s <= 100 * MBIT;
+    reached.distant_hosts += m.pace.round_trip_ns > 0;
+    reached.short_logs += m.log_slots > 0;
+    reached.loads += m.calls > 0;
     struct cluster *c = cluster_of_mix(&m);
     print_mix(&m);
     if (cluster_leader(c) < 3) {
@@ -197,4 +208,10 @@ Test(mix, failover_stays_within_the_bounds_of_disks_and_links)
         begin(seed);
     for (size_t i = 0; i < ARRAY_COUNT(found); i++)
         begin(found[i]);
+    EXPECT_REACHED(slow_disks, MIXES / 5);
+    EXPECT_REACHED(narrow_links, MIXES / 5);
+    EXPECT_REACHED(distant_hosts, MIXES / 5);
+    EXPECT_REACHED(short_logs, MIXES / 5);
+    EXPECT_REACHED(loads, MIXES / 5);
+    cr_assert(reached_all());
 }

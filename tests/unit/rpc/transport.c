@@ -1041,6 +1041,7 @@ Test(transport, garbage_reaches_nobody_and_harms_nobody)
     struct prng p = {seed};
     connect_all(2);
     struct peer_message m = numbered(1);
+    uint32_t whole_frames = 0;
     for (uint64_t round = 0; round < 200; round++) {
         struct raw r;
         raw_connect(&r, &net, prng_below(&p, 2) ? 1 : 0);
@@ -1049,13 +1050,16 @@ Test(transport, garbage_reaches_nobody_and_harms_nobody)
             bytes[i] = (uint8_t)prng_next(&p);
         if (prng_below(&p, 2)) /* at least a length that is allowed */
             bytes[1] &= 1, bytes[2] = bytes[3] = 0;
-        raw_send_bytes(&r, bytes, prng_below(&p, sizeof bytes));
+        size_t size = prng_below(&p, sizeof bytes);
+        whole_frames += bytes[2] == 0 && bytes[3] == 0 && size >= 4 + bytes[0] + 256u * bytes[1];
+        raw_send_bytes(&r, bytes, size);
         net_turn(&net);
         raw_close(&r);
         net_send(&net, 0, 2, &m);
         TURN_UNTIL(net.nodes[1].received[0] == round + 1);
     }
     cr_expect_eq(net.nodes[0].downs + net.nodes[1].downs, 0);
+    cr_expect_geq(whole_frames, 10);
 }
 
 /* ---- slow and silent ---- */
