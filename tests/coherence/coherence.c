@@ -36,8 +36,10 @@
  *   size   it, or a stat, found the end of the file at a place where it was not during the call
  *   fault  SIGBUS within the size that fstat had just returned, or an unexpected errno
  *
- * Exit status: 0 if nothing was wrong, 1 if something was, 2 if the test could not run.
- * The last line is the number of wrong results. */
+ * On a slow machine, a case continues until it has had CHANGES_MIN changes and READS_MIN reads.
+ *
+ * Exit status: 0 if nothing was wrong, 1 if something was or a case missed these minimums, 2 if the
+ * test could not run. The last line begins with the number of wrong results. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -58,6 +60,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 #define COUNT(a) ((int)(sizeof(a) / sizeof *(a)))
@@ -80,6 +83,9 @@ enum {
     APPENDS_PER_FILE = 8,
     QUIET_FILES_PER_SECOND = 100,
     CHANGES_MAX = 1 << 20,
+    CHANGES_MIN = 5, /* includes a truncation */
+    READS_MIN = 5,   /* after the first change has begun */
+    OVERTIME_S = 30, /* at most, to reach these minimums */
     BUFFER = 8192,
     MAPPED_SIZE = 128 << 20,
 };
@@ -97,8 +103,13 @@ static struct shared {
     _Atomic uint32_t opened[READERS]; /* the file that each reader has read, plus 1 */
     _Atomic bool stop;
     _Atomic uint64_t reads, stats, wrong[RIGHT], wrong_stats;
+    _Atomic uint64_t reads_of_changes; /* after the first change has begun */
     struct state after[CHANGES_MAX];
 } * shared;
+
+static struct {
+    uint64_t cases, cases_with_changes_and_reads;
+} reached;
 
 static enum load load;
 static enum way way;
@@ -211,10 +222,20 @@ static void go_to_file(uint32_t file)
     shared->returned = number;
 }
 
+static bool has_changes_and_reads(void)
+{
+    return shared->returned >= CHANGES_MIN && shared->reads_of_changes >= READS_MIN;
+}
+
+static bool is_running(double until)
+{
+    return now() < until + (has_changes_and_reads() ? 0 : OVERTIME_S);
+}
+
 static void await_readers(uint32_t file, double until)
 {
     for (int i = 0; i < READERS; i++)
-        while (shared->opened[i] != file + 1 && now() < until)
+        while (shared->opened[i] != file + 1 && is_running(until))
             usleep(100);
 }
 
@@ -222,14 +243,14 @@ static void run_writer(double seconds, uint32_t files)
 {
     double until = now() + seconds;
     bool has_many = load == FRESH || load == QUIET;
-    for (uint32_t file = 0; now() < until && file < files; file++) {
+    for (uint32_t file = 0; is_running(until) && file < files; file++) {
         if (file > 0 && load == FRESH)
             make_file(file);
         if (file > 0)
             go_to_file(file);
         await_readers(file, until);
         int fd = open_to_write(file);
-        for (int i = 0; now() < until && (!has_many || i < APPENDS_PER_FILE); i++) {
+        for (int i = 0; is_running(until) && (!has_many || i < APPENDS_PER_FILE); i++) {
             if (shared->begun + 2 >= CHANGES_MAX)
                 until = 0;
             change(fd);
@@ -439,6 +460,7 @@ static void read_once(int fd, const char *map, uint32_t file)
                                           : is_right_length(&w, offset, BUFFER, (uint32_t)got)))
         verdict = SIZE;
     shared->reads++;
+    shared->reads_of_changes += shared->begun > 0;
     if (verdict != RIGHT)
         shared->wrong[verdict]++;
 }
@@ -527,7 +549,7 @@ static void for_quiet_dirs(uint32_t files, bool makes)
 static uint64_t run_case(const char *write_mount, const char *read_mount, double seconds)
 {
     static int number;
-    uint32_t files = load == QUIET   ? 1 + (uint32_t)(QUIET_FILES_PER_SECOND * seconds)
+    uint32_t files = load == QUIET   ? 3 + (uint32_t)(QUIET_FILES_PER_SECOND * seconds)
                      : load == FRESH ? UINT32_MAX
                                      : 1;
     snprintf(write_dir, sizeof write_dir, "%s/coherence.%d.%d", write_mount, getpid(), ++number);
@@ -551,6 +573,8 @@ static uint64_t run_case(const char *write_mount, const char *read_mount, double
     }
     run_writer(seconds, files);
     shared->stop = true;
+    reached.cases++;
+    reached.cases_with_changes_and_reads += has_changes_and_reads();
     for (int status; wait(&status) > 0;)
         if (status != 0)
             exit(2);
@@ -610,6 +634,8 @@ int main(int argc, char **argv)
             }
         }
     }
-    printf("%lu\n", wrong);
-    return wrong > 0;
+    /* Callers parse all lines but the first and the last as cases, even those of stderr. */
+    printf("%lu wrong; ", wrong);
+    EXPECT_REACHED(cases_with_changes_and_reads, reached.cases);
+    return wrong > 0 || !reached_all();
 }

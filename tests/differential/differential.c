@@ -18,15 +18,34 @@
 #include "base/limits.h"
 #include "differential/descriptors.h"
 #include "differential/together.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum { WORKERS_MAX = 16, SHRINK_S = 120, STUCK_S = 60 };
+enum { STEPS_ENOUGH = 50000 }; /* for all goals, with any seed */
+
+/* Most random steps fail, on both sides alike. A search therefore continues beyond its end until
+ * each of these operations has succeeded. */
+static const struct goal {
+    enum op op;
+    const char *name;
+    uint64_t minimum;
+    bool is_rare; /* it would prolong the short runs of --together */
+} goals[] = {
+    {OP_OPEN, "open", 10, false},       {OP_MKDIR, "mkdir", 3, false},
+    {OP_UNLINK, "unlink", 1, false},    {OP_RENAME, "rename", 1, false},
+    {OP_LINK, "link", 1, true},         {OP_SYMLINK, "symlink", 1, true},
+    {OP_READ, "read", 1, false},        {OP_WRITE, "write", 1, false},
+    {OP_IO_READ, "io_read", 10, false}, {OP_IO_WRITE, "io_write", 10, false},
+};
 
 /* Shared by all workers, each a process. */
 struct board {
     atomic_ulong steps[WORKERS_MAX];
     atomic_uint_least64_t seed[WORKERS_MAX]; /* being done */
     struct moves *moves;                     /* NULL: ESTALE is not checked */
+    atomic_ulong successes[OP_COUNT];        /* the steps without an error */
+    atomic_ulong refusals;                   /* the steps OP_IO_REFUSED */
     atomic_bool stop;
 };
 
@@ -52,10 +71,16 @@ static const char usage[] =
     "                    [--old-daemons] [--old-mount DIR]...\n"
     "--seed alone: that sequence. FILE: steps, as a failure prints them.\n";
 
-static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, atomic_ulong *progress)
+static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, struct board *board,
+                         uint32_t me)
 {
     static struct verdict v;
+    atomic_ulong *progress = &board->steps[me];
     trial_run(w, q, &v, progress);
+    for (uint32_t i = 0; i < v.done; i++) {
+        board->successes[q->steps[i].op] += v.outcomes[i][SIDE_CLUSTER].error == 0;
+        board->refusals += q->steps[i].op == OP_IO_REFUSED;
+    }
     if (v.is_same)
         return true;
     char first[sizeof v.why];
@@ -79,7 +104,7 @@ static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, ato
     return false;
 }
 
-static bool try_file(struct world *w, const char *path, atomic_ulong *progress)
+static bool try_file(struct world *w, const char *path, struct board *board)
 {
     static struct sequence q;
     char line[4 * PATH_SIZE_MAX];
@@ -101,7 +126,7 @@ static bool try_file(struct world *w, const char *path, atomic_ulong *progress)
     }
     fclose(in);
     printf("%s: %u steps\n", path, q.count);
-    return try_sequence(w, &q, 0, progress);
+    return try_sequence(w, &q, 0, board, 0);
 }
 
 /* ---- workers ---- */
@@ -114,7 +139,7 @@ static int work(const struct options *o, uint32_t me, struct board *board)
     snprintf(w.name, sizeof w.name, "w%u", me);
     world_open(&w);
     for (uint32_t i = 0; o->files[i]; i++)
-        if (me == 0 && !try_file(&w, o->files[i], &board->steps[me]))
+        if (me == 0 && !try_file(&w, o->files[i], board))
             return 1;
     for (uint64_t i = me; !o->files[0] && !atomic_load(&board->stop); i += o->workers) {
         atomic_store(&board->seed[me], o->seed + i);
@@ -122,7 +147,7 @@ static int work(const struct options *o, uint32_t me, struct board *board)
             descriptors_make(o->seed + i, w.hosts, o->faults, &q);
         else
             sequence_make(o->seed + i, w.hosts, &q);
-        if (!try_sequence(&w, &q, o->seed + i, &board->steps[me]))
+        if (!try_sequence(&w, &q, o->seed + i, board, me))
             return 1;
         if (o->has_seed)
             break;
@@ -140,7 +165,7 @@ static int work_together(const struct options *o, uint32_t me, struct board *boa
     for (uint64_t i = me; !atomic_load(&board->stop); i += o->workers) {
         atomic_store(&board->seed[me], o->seed + i);
         sequence_make(o->seed + i, w.hosts, &q);
-        if (!together_run(&w, &q, &board->steps[me], board->moves)) {
+        if (!together_run(&w, &q, &board->steps[me], board->moves, board->successes)) {
             fflush(stdout);
             return 1;
         }
@@ -154,6 +179,33 @@ static uint64_t steps_of_all(const struct options *o, struct board *board)
     for (uint32_t i = 0; i < o->workers; i++)
         sum += atomic_load(&board->steps[i]);
     return sum;
+}
+
+/* A replay of files or of a single sequence has no goals. */
+static bool has_goal(const struct options *o, const struct goal *goal)
+{
+    if (o->has_seed || o->files[0] || (o->together && goal->is_rare))
+        return false;
+    return o->has_descriptors == (goal->op >= OP_IO_OPEN);
+}
+
+static bool needs_more_steps(const struct options *o, struct board *board)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(goals); i++)
+        if (has_goal(o, &goals[i]) && board->successes[goals[i].op] < goals[i].minimum)
+            return steps_of_all(o, board) < STEPS_ENOUGH;
+    return false;
+}
+
+static bool has_reached_goals(const struct options *o, struct board *board)
+{
+    expect_reached("steps", steps_of_all(o, board), 1);
+    if (o->faults > 0)
+        expect_reached("writes during a fault", board->refusals, o->faults);
+    for (size_t i = 0; i < ARRAY_COUNT(goals); i++)
+        if (has_goal(o, &goals[i]))
+            expect_reached(goals[i].name, board->successes[goals[i].op], goals[i].minimum);
+    return reached_all();
 }
 
 struct watch {
@@ -180,8 +232,9 @@ static int watch_workers(const struct options *o, struct board *board, const pid
     while (left > 0) {
         usleep(5000);
         double took = (double)(clock_now_ns() - began) / 1e9;
-        if ((o->seconds > 0 && took >= o->seconds) ||
-            (o->steps > 0 && steps_of_all(o, board) >= o->steps) || result)
+        bool is_over = (o->seconds > 0 && took >= o->seconds) ||
+                       (o->steps > 0 && steps_of_all(o, board) >= o->steps);
+        if ((is_over && !needs_more_steps(o, board)) || result)
             atomic_store(&board->stop, true);
         for (uint32_t i = 0; i < o->workers; i++) {
             int status;
@@ -196,6 +249,7 @@ static int watch_workers(const struct options *o, struct board *board, const pid
             }
         }
     }
+    result = result || !has_reached_goals(o, board);
     double took = (double)(clock_now_ns() - began) / 1e9;
     printf("differential: %" PRIu64 " steps, %.0f/s, %.1f s\n", steps_of_all(o, board),
            (double)steps_of_all(o, board) / took, took);

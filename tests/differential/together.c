@@ -20,7 +20,7 @@ static bool is_broken(int error)
 }
 
 bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progress,
-                  struct moves *moves)
+                  struct moves *moves, atomic_ulong successes[OP_COUNT])
 {
     bool is_good = true;
     for (uint32_t i = 0; is_good && i < q->count; i++) {
@@ -35,6 +35,7 @@ bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progr
         else
             world_do(w, s, SIDE_CLUSTER, &out);
         atomic_fetch_add_explicit(progress, 1, memory_order_relaxed);
+        successes[s->op] += out.error == 0;
         is_good &= !is_broken(out.error);
         if (is_broken(out.error) || (!moves && out.error == ESTALE)) {
             printf("differential: a concurrent step failed with %s: ", strerrorname_np(out.error));

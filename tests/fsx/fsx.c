@@ -5,7 +5,8 @@
  *     fsx [--seconds S] [--seed N] [--files N] [--aio] MOUNT...
  *
  * Each file has a process, and a sequence that its seed makes. With --aio, reads and writes use
- * io_submit(), and some writes use O_DIRECT. SIGUSR1 to the process group ends the run early. */
+ * io_submit(), and some writes use O_DIRECT. SIGUSR1 to the process group ends the run early.
+ * A run continues beyond its end until each kind of step has been done EACH_MIN times. */
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
@@ -25,6 +26,7 @@
 #include "base/limits.h"
 #include "base/prng.h"
 #include "tests/differential/aio_transfer.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum {
@@ -33,17 +35,31 @@ enum {
     PAGE = 4096,
     FILE_SIZE_MAX = 300000,
     LOG_SIZE = 40,
-    LOOKS_MAX = 1000
+    LOOKS_MAX = 1000,
+    EACH_MIN = 3,
+    STEPS_ENOUGH = 3000, /* for EACH_MIN, with any seed */
 };
 /* Ways to have the file open: each takes another path through the kernel. */
 enum way { BOTH, ONLY_WRITE, APPEND, DIRECT, WAYS };
 
 static const int flags_of[WAYS] = {O_RDWR, O_WRONLY, O_WRONLY | O_APPEND, O_RDWR | O_DIRECT};
 
+static const char *const names[] = {"read",     "read",      "direct", "read",     "write",
+                                    "write",    "overwrite", "append", "mapread",  "mapwrite",
+                                    "truncate", "punch",     "zero",   "zerokeep", "allocate",
+                                    "copy",     "reopen",    "stat"};
+
+/* Shared by all processes. */
+static struct {
+    atomic_ulong steps;
+    atomic_ulong done[ARRAY_COUNT(names)]; /* the steps that were not skipped */
+} * counts;
+
 struct step {
     const char *name;
     uint32_t host;
     int64_t from, to, size;
+    bool is_skipped; /* it did not fit the size of the file */
 };
 
 static struct {
@@ -171,7 +187,8 @@ static void do_write(struct step *s, enum way way)
         s->from = file.size;
     if (s->from + s->size > FILE_SIZE_MAX)
         s->size = FILE_SIZE_MAX - s->from;
-    if (s->size <= 0)
+    s->is_skipped = s->size <= 0;
+    if (s->is_skipped)
         return;
     noise(s->size);
     must(transfer(s, way, true, (size_t)s->size) == s->size, "a write fails", s->from);
@@ -196,7 +213,8 @@ static uint8_t *map(const struct step *s)
 
 static void do_map(struct step *s, bool writes)
 {
-    if (file.size == 0)
+    s->is_skipped = file.size == 0;
+    if (s->is_skipped)
         return;
     s->from %= file.size;
     if (s->from + s->size > file.size)
@@ -235,7 +253,8 @@ static void do_copy(struct step *s)
     if (s->from + s->size > file.size)
         s->size = file.size - s->from;
     s->to = place(FILE_SIZE_MAX - s->size);
-    if (s->size <= 0 || (s->to < s->from + s->size && s->from < s->to + s->size))
+    s->is_skipped = s->size <= 0 || (s->to < s->from + s->size && s->from < s->to + s->size);
+    if (s->is_skipped)
         return;
     look(s);
     loff_t from = s->from, to = s->to;
@@ -260,17 +279,8 @@ static void do_stat(const struct step *s)
     must(lseek(file.fd[s->host][BOTH], 0, SEEK_END) == file.size, "the end differs", 0);
 }
 
-static void do_step(void)
+static void perform(struct step *s, uint64_t which)
 {
-    static const char *const names[] = {"read",     "read",      "direct", "read",     "write",
-                                        "write",    "overwrite", "append", "mapread",  "mapwrite",
-                                        "truncate", "punch",     "zero",   "zerokeep", "allocate",
-                                        "copy",     "reopen",    "stat"};
-    uint64_t which = below(ARRAY_COUNT(names));
-    int64_t from = place(FILE_SIZE_MAX - 1);
-    struct step *s = &file.log[file.count++ % LOG_SIZE];
-    *s = (struct step){names[which], (uint32_t)below(file.hosts), from, 0, 0};
-    s->size = length(FILE_SIZE_MAX - from);
     switch (which) {
     case 0:
     case 1:
@@ -321,6 +331,31 @@ static void do_step(void)
     }
 }
 
+static void do_step(void)
+{
+    uint64_t which = below(ARRAY_COUNT(names));
+    int64_t from = place(FILE_SIZE_MAX - 1);
+    struct step *s = &file.log[file.count++ % LOG_SIZE];
+    *s = (struct step){.name = names[which], .host = (uint32_t)below(file.hosts), .from = from};
+    s->size = length(FILE_SIZE_MAX - from);
+    perform(s, which);
+    counts->steps++;
+    counts->done[which] += !s->is_skipped;
+}
+
+static size_t rarest_step(void)
+{
+    size_t rarest = 0;
+    for (size_t i = 1; i < ARRAY_COUNT(names); i++)
+        rarest = counts->done[i] < counts->done[rarest] ? i : rarest;
+    return rarest;
+}
+
+static bool needs_more_steps(void)
+{
+    return counts->done[rarest_step()] < EACH_MIN && counts->steps < STEPS_ENOUGH;
+}
+
 /* ---- processes ---- */
 
 struct options {
@@ -330,7 +365,7 @@ struct options {
     uint32_t hosts, files;
 };
 
-static void work(const struct options *o, uint32_t me, atomic_ulong *steps)
+static void work(const struct options *o, uint32_t me)
 {
     uint64_t until = clock_now_ns() + (uint64_t)(o->seconds * 1e9);
     file.seed = o->seed + me;
@@ -343,12 +378,10 @@ static void work(const struct options *o, uint32_t me, atomic_ulong *steps)
         file.fd[i / WAYS][i % WAYS] = -1;
         reopen(i / WAYS, i % WAYS);
     }
-    while (clock_now_ns() < until && !is_ending) {
+    while ((clock_now_ns() < until && !is_ending) || needs_more_steps())
         do_step();
-        atomic_fetch_add_explicit(steps, 1, memory_order_relaxed);
-    }
     for (uint32_t host = 0; host < o->hosts; host++) {
-        struct step all = {"read", host, 0, 0, FILE_SIZE_MAX};
+        struct step all = {.name = "read", .host = host, .size = FILE_SIZE_MAX};
         do_read(&all, BOTH);
     }
     unlink(file.path[0]);
@@ -364,23 +397,26 @@ static int run(const struct options *o)
 {
     uint64_t began_ns = clock_now_ns();
     sigaction(SIGUSR1, &(struct sigaction){.sa_handler = end_early, .sa_flags = SA_RESTART}, NULL);
-    atomic_ulong *steps =
-        mmap(NULL, sizeof *steps, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (steps == MAP_FAILED)
+    counts = mmap(NULL, sizeof *counts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (counts == MAP_FAILED)
         return 2;
     int result = 0, status;
     for (uint32_t i = 0; i < o->files; i++) {
         pid_t pid = fork();
         if (pid == 0) {
-            work(o, i, steps);
+            work(o, i);
             exit(0);
         }
         result |= pid < 0;
     }
     while (wait(&status) > 0)
         result |= status != 0;
-    printf("fsx: %lu steps, %.0f/s\n", *steps,
-           (double)*steps * 1e9 / (double)(clock_now_ns() - began_ns));
+    if (result == 0) {
+        expect_reached(names[rarest_step()], counts->done[rarest_step()], EACH_MIN);
+        result = !reached_all();
+    }
+    printf("fsx: %lu steps, %.0f/s\n", counts->steps,
+           (double)counts->steps * 1e9 / (double)(clock_now_ns() - began_ns));
     return result;
 }
 

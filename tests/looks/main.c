@@ -5,7 +5,7 @@
  *     looks --list
  *
  * LOOK selects kinds of observation. The first wrong result of each kind is explained, and the
- * others are counted. */
+ * others are counted. On a slow machine, the run continues until it has reached its minimums. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -21,6 +21,7 @@
 #include "base/limits.h"
 #include "looks/changes.h"
 #include "looks/looks.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum {
@@ -34,6 +35,12 @@ enum {
     LONG_MS = 3000, /* long enough for the kernel to cache an idle directory */
 };
 
+enum {
+    OBSERVATIONS_MIN = 50, /* of each selected kind */
+    CHANGES_MIN = 10,      /* with observers on other hosts, and also without them */
+    OVERTIME_S = 40,       /* at most, to reach these minimums */
+};
+
 static struct shared {
     struct scene scenes[SCENES];
     _Atomic uint32_t ready; /* observers that have opened the homes, which may then move */
@@ -41,12 +48,13 @@ static struct shared {
      * kernel has cached them, and other changers prefer them to cause contention. */
     _Atomic uint32_t next[HOSTS * CHANGERS];
     _Atomic uint64_t end_ns; /* the run is timed from when all observers are ready */
-    _Atomic uint64_t changes, failed_changes, slowest_ns;
+    _Atomic uint64_t changes_observed, changes_alone, failed_changes, slowest_ns;
     _Atomic uint64_t count[OBSERVATIONS_MAX], wrong[OBSERVATIONS_MAX];
 } * shared;
 
 static int at[HOSTS][SCENES]; /* the parent directories of the homes */
 static uint64_t duration_ns;
+static char **selected; /* the arguments LOOK */
 
 static void must(int64_t rc, const char *what)
 {
@@ -64,13 +72,41 @@ static void print_text(char *text, size_t size)
     free(text);
 }
 
+static bool is_wanted(const struct observation *observation)
+{
+    for (char **name = selected; *name; name++)
+        if (strstr(observation->name, *name))
+            return true;
+    return !*selected;
+}
+
+/* The count of the rarest selected kind, or 0 if no kind is selected. */
+static uint64_t fewest_observations(void)
+{
+    uint64_t fewest = UINT64_MAX;
+    for (uint32_t i = 0; observations[i].name; i++)
+        if (is_wanted(&observations[i]) && shared->count[i] < fewest)
+            fewest = shared->count[i];
+    return fewest == UINT64_MAX ? 0 : fewest;
+}
+
+static bool is_running(void)
+{
+    uint64_t now_ns = clock_now_ns();
+    if (now_ns < shared->end_ns)
+        return true;
+    return now_ns < shared->end_ns + OVERTIME_S * NS_PER_S &&
+           (fewest_observations() < OBSERVATIONS_MIN || shared->changes_observed < CHANGES_MIN ||
+            shared->changes_alone < CHANGES_MIN);
+}
+
 /* ---- changers ---- */
 
 static void pause_ms(uint64_t ms)
 {
     uint64_t now_ns = clock_now_ns(), ns = ms * 1000000;
     if (now_ns + ns > shared->end_ns)
-        ns = now_ns < shared->end_ns ? shared->end_ns - now_ns : 0;
+        ns = now_ns < shared->end_ns ? shared->end_ns - now_ns : NS_PER_MS;
     struct timespec t = {.tv_sec = (time_t)(ns / 1000000000), .tv_nsec = (long)(ns % 1000000000)};
     nanosleep(&t, NULL);
 }
@@ -90,7 +126,8 @@ static void change(struct scene *s, uint32_t host, struct prng *p)
         is_good = changes_make(s, at[host][index], host, p, out);
         uint64_t took_ns = clock_now_ns() - began_ns;
         shared->slowest_ns = took_ns > shared->slowest_ns ? took_ns : shared->slowest_ns;
-        shared->changes++;
+        shared->changes_alone += is_alone;
+        shared->changes_observed += !is_alone;
     }
     s->alone = 0;
     fclose(out);
@@ -111,7 +148,7 @@ static void changer_main(uint32_t me, struct prng *p)
 {
     while (shared->ready < HOSTS * OBSERVERS && clock_now_ns() < shared->end_ns)
         pause_ms(1);
-    while (clock_now_ns() < shared->end_ns) {
+    while (is_running()) {
         uint32_t index = prng_below(p, 2) ? next_scene(p) : (uint32_t)prng_below(p, SCENES);
         struct scene *s = &shared->scenes[index];
         shared->next[me] = index;
@@ -143,14 +180,6 @@ static void explain(const struct observer *l, const struct observation *observat
     print_text(text, size);
 }
 
-static bool is_wanted(const struct observation *observation, char **names)
-{
-    for (char **name = names; *name; name++)
-        if (strstr(observation->name, *name))
-            return true;
-    return !*names;
-}
-
 static bool may_observe(const struct observer *l)
 {
     uint32_t alone = l->scene->alone;
@@ -171,7 +200,7 @@ static void visit(struct observer *l, uint32_t kind)
     shared->count[kind] += l->count;
 }
 
-static void observer_main(uint32_t host, struct prng *p, char **names)
+static void observer_main(uint32_t host, struct prng *p)
 {
     struct held held[SCENES];
     for (uint32_t i = 0; i < SCENES; i++) {
@@ -184,7 +213,7 @@ static void observer_main(uint32_t host, struct prng *p, char **names)
     uint32_t kinds = 0;
     while (observations[kinds].name)
         kinds++;
-    while (clock_now_ns() < shared->end_ns) {
+    while (is_running()) {
         uint32_t i = prng_below(p, 4) ? next_scene(p) : (uint32_t)prng_below(p, SCENES);
         uint32_t kind = (uint32_t)prng_below(p, kinds);
         struct observer l = {.scene = &shared->scenes[i],
@@ -192,7 +221,7 @@ static void observer_main(uint32_t host, struct prng *p, char **names)
                              .host = host,
                              .held = &held[i],
                              .random = p};
-        if (is_wanted(&observations[kind], names))
+        if (is_wanted(&observations[kind]))
             visit(&l, kind);
     }
 }
@@ -218,7 +247,7 @@ static void prepare(char **mounts)
     }
 }
 
-static void start(uint64_t seed, char **names)
+static void start(uint64_t seed)
 {
     for (uint32_t i = 0; i < HOSTS * (OBSERVERS + CHANGERS); i++) {
         pid_t pid = fork();
@@ -228,7 +257,7 @@ static void start(uint64_t seed, char **names)
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         struct prng p = {.state = seed + i};
         if (i / HOSTS < OBSERVERS)
-            observer_main(i % HOSTS, &p, names);
+            observer_main(i % HOSTS, &p);
         else
             changer_main(i - HOSTS * OBSERVERS, &p);
         _exit(0);
@@ -237,6 +266,10 @@ static void start(uint64_t seed, char **names)
 
 static bool report(uint64_t seconds)
 {
+    expect_reached("observations of the rarest kind", fewest_observations(), OBSERVATIONS_MIN);
+    expect_reached("changes with observers on other hosts", shared->changes_observed, CHANGES_MIN);
+    expect_reached("changes without them", shared->changes_alone, CHANGES_MIN);
+    uint64_t changes = shared->changes_observed + shared->changes_alone;
     uint64_t count = 0, wrong = shared->failed_changes;
     for (uint32_t i = 0; observations[i].name; i++) {
         printf("%-18s %9lu observations, %lu wrong\n", observations[i].name,
@@ -245,9 +278,9 @@ static bool report(uint64_t seconds)
         wrong += shared->wrong[i];
     }
     printf("%lu observations and %lu changes a second, the slowest in %lu ms; %lu wrong\n",
-           (unsigned long)(count / seconds), (unsigned long)(shared->changes / seconds),
+           (unsigned long)(count / seconds), (unsigned long)(changes / seconds),
            (unsigned long)(shared->slowest_ns / 1000000), (unsigned long)wrong);
-    return wrong == 0 && count > 0 && shared->changes > 0;
+    return wrong == 0 && reached_all();
 }
 
 int main(int argc, char **argv)
@@ -275,7 +308,8 @@ int main(int argc, char **argv)
         shared->scenes[i].never_truncates = never_truncates;
     duration_ns = seconds * NS_PER_S;
     shared->end_ns = clock_now_ns() + SETUP_S * NS_PER_S;
-    start(seed, argv + 3 + HOSTS);
+    selected = argv + 3 + HOSTS;
+    start(seed);
     bool is_whole = true;
     for (int status; wait(&status) > 0;)
         is_whole &= status == 0;

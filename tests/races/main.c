@@ -1,11 +1,14 @@
 /* races: run races between the mounts of one cluster, round after round, each in a fresh directory:
  *
  *     races --rounds N MOUNT MOUNT MOUNT [-- NAME...]
- *     races --list */
+ *     races --list
+ *
+ * A race gets further rounds while the calls have overlapped in fewer than a tenth of N rounds. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,14 +18,18 @@
 #include "base/clock.h"
 #include "base/prng.h"
 #include "races/race.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum { HEAD_START_MAX_NS = 300000 }; /* of one host before another: about what a change takes */
+enum { EXTRA_ROUNDS_MAX = 500 };
 
 static struct {
     const struct race *race; /* NULL: the end */
     struct arena arena;
     pthread_barrier_t start, end;
+    atomic_uint acting;         /* the racers that are in act() */
+    atomic_bool has_overlapped; /* two of them were, in this round */
 } track;
 
 bool wrong(struct arena *a, const char *format, ...)
@@ -53,8 +60,12 @@ static void *racer_main(void *argument)
         uint64_t until = clock_now_ns() + prng_below(&p, HEAD_START_MAX_NS);
         while (me < track.race->racers && clock_now_ns() < until) {
         }
-        if (me < track.race->racers)
+        if (me < track.race->racers) {
+            if (track.acting++ > 0)
+                track.has_overlapped = true;
             track.arena.result[me] = track.race->act(&track.arena, me);
+            track.acting--;
+        }
         pthread_barrier_wait(&track.end);
     }
 }
@@ -83,6 +94,7 @@ static bool run_round(const struct race *race, const int tops[RACERS_MAX], uint6
     }
     race->prepare(a);
     track.race = race;
+    track.has_overlapped = false;
     pthread_barrier_wait(&track.start);
     pthread_barrier_wait(&track.end);
     bool is_good = race->judge(a);
@@ -99,10 +111,14 @@ static bool run_round(const struct race *race, const int tops[RACERS_MAX], uint6
 static bool run(const struct race *race, const int tops[RACERS_MAX], uint64_t rounds)
 {
     uint64_t failed = 0, began = clock_now_ns();
-    for (uint64_t i = 0; i < rounds; i++)
-        failed += !run_round(race, tops, i);
+    uint64_t done = 0, overlaps = 0, overlaps_min = (rounds + 9) / 10;
+    while (done < rounds || (overlaps < overlaps_min && done < rounds + EXTRA_ROUNDS_MAX)) {
+        failed += !run_round(race, tops, done++);
+        overlaps += track.has_overlapped;
+    }
+    expect_reached("rounds with overlapping calls", overlaps, overlaps_min);
     printf("%s: %lu of %lu rounds failed, %.1f s\n", race->name, (unsigned long)failed,
-           (unsigned long)rounds, (double)(clock_now_ns() - began) / 1e9);
+           (unsigned long)done, (double)(clock_now_ns() - began) / 1e9);
     fflush(stdout);
     return failed == 0;
 }
@@ -137,16 +153,15 @@ int main(int argc, char **argv)
     pthread_barrier_init(&track.end, NULL, RACERS_MAX + 1);
     for (uintptr_t i = 0; i < RACERS_MAX; i++)
         must(-pthread_create(&threads[i], NULL, racer_main, (void *)i), "start a thread");
-    bool is_good = true, any = false;
+    bool is_good = true;
     for (const struct race *race = races; race->name; race++) {
         if (!is_wanted(race, argv + 3 + RACERS_MAX))
             continue;
         is_good &= run(race, tops, strtoull(argv[2], NULL, 10));
-        any = true;
     }
     track.race = NULL;
     pthread_barrier_wait(&track.start);
     for (int i = 0; i < RACERS_MAX; i++)
         pthread_join(threads[i], NULL);
-    return is_good && any ? 0 : 1;
+    return is_good && reached_all() ? 0 : 1;
 }
