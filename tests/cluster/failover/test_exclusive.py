@@ -257,14 +257,15 @@ def exclusive_quotas_move_safely_under_random_faults(c):
     outages.need_takeover()
     seed = seeds.current()
     rng = random.Random(seed)
+    faults, forces = seeds.Deck(rng, FAULTS), seeds.Deck(rng, (True, True, False))
     outages.prepare(c)
     with Services() as services:
         local = {k: Volume(c, services, "local-n%d" % k, k) for k in HOSTS}
         moving = Volume(c, services, "moving", rng.choice(HOSTS))
-        for fault in [f for _ in range(FAULT_COUNT) for f in rng.sample(FAULTS, len(FAULTS))][:FAULT_COUNT]:
-            old = moving.instances[-1]
+        for _ in range(FAULT_COUNT):
+            fault, old = faults.draw(), moving.instances[-1]
             target = rng.choice([k for k in HOSTS if k != old.k])
-            options = ["--force"] if rng.random() < 0.6 or fault in (no_fault, deafness_and_crash) else []
+            options = ["--force"] if fault in (no_fault, deafness_and_crash) or forces.draw() else []
             print("%s of n%d; n%d takes" % (fault.__name__, old.k, target), *options, flush=True)
             made = c.changes_made(old.k)
             wait_until(lambda: c.changes_made(old.k) > made, 70, "n%d uses write-behind" % old.k)
@@ -282,3 +283,6 @@ def exclusive_quotas_move_safely_under_random_faults(c):
         for volume in moving, *local.values():
             volume.check_history()
         note("%d appends" % sum(instance.appends() for instance in moving.instances))
+    faults.check_drawn(FAULT_COUNT)
+    if FAULT_COUNT >= len(FAULTS):
+        forces.check_drawn()

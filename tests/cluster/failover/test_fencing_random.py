@@ -177,7 +177,8 @@ def check_failovers(c, write_behind):
         run, problems = Run(c, services, seed), []
         try:
             run.start()
-            for fault in plan(run.random):
+            faults = plan(run.random)
+            for fault in faults:
                 k = run.choose_victim()
                 print("%s of n%d" % (fault.__name__, k), flush=True)
                 fault(run, k)
@@ -188,9 +189,9 @@ def check_failovers(c, write_behind):
                 c.start(k, expect=None)
         problems = run.violations() + problems
         check(not problems, "\n".join(problems))
-        note("%d failovers, %d changes" % (
-            sum(sum(bool(i.done) for i in group.instances) - 1 for group in run.contested),
-            sum(group.progress(HOSTS) for group in run.groups)))
+        failovers = sum(sum(bool(i.done) for i in group.instances) - 1 for group in run.contested)
+        note("%d failovers, %d changes" % (failovers, sum(group.progress(HOSTS) for group in run.groups)))
+    seeds.check_reached({"failovers": failovers}, ["failovers"], sum(fault is not crash for fault in faults) // 2)
     check(any(c.changes_made(k) for k in HOSTS) == write_behind, "write-behind was not used as configured")
 
 

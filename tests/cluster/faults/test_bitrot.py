@@ -3,7 +3,7 @@ its own mount. It may repair itself, or refuse to start with a clear line; it ne
 data, and never dies again and again.
 
 PAXFS_SEED=N selects the faults, PAXFS_ROUNDS=N sets how many rounds."""
-import collections, glob, os, random, struct, time
+import collections, glob, itertools, os, random, struct, time
 
 import harness, seeds
 from harness import Failed, check, check_in_time, note, now, test, wait_until
@@ -13,6 +13,7 @@ FILES = 60
 STARTS_MAX = 3     # of one host in one round: it, in quarantine, and once more
 ROUND_S = 60       # all of it, on a busy machine
 PAGE = 4096
+PARTS = "data", "tree", "log", "checkpoint"
 
 
 def environment(c, k):
@@ -130,17 +131,14 @@ def serve_again(c, k, files, log_size):
     return said()
 
 
-def one_round(c, files, rng):
-    victim, what = rng.randrange(1, 4), rng.choice(("data", "tree", "log", "checkpoint"))
+def one_round(c, files, rng, what, end):
+    victim = rng.randrange(1, 4)
     if what == "log":
         # It comes back as another node. One whose checkpoint is damaged knows only those that the
         # cluster began with, and needs one of them to find the others.
         victim = 3
     files.write(c, rng.randrange(1, 4), rng.randrange(1, 8))
-    if rng.randrange(2):
-        c.stop(victim)
-    else:
-        c.kill(victim)
+    getattr(c, end)(victim)
     files.write(c, 1 + victim % 3, rng.randrange(3))
     undo = damage(c, victim, what, rng)
     log_size = len(c.log(victim))
@@ -168,10 +166,14 @@ def bit_rot_never_gives_wrong_data_nor_a_crash_loop(c):
     rng = random.Random(seed)
     files = Files(rng)
     files.write(c, 1, FILES)
-    outcomes = collections.Counter()
-    for i in range(rounds):
+    outcomes, reached = collections.Counter(), collections.Counter()
+    faults = seeds.Deck(rng, itertools.product(PARTS, ("stop", "kill")))
+    for i in seeds.rounds(rounds, reached, ["detected damage"]):
         try:
-            outcomes["%s: %s" % one_round(c, files, rng)] += 1
+            what, outcome = one_round(c, files, rng, *faults.draw())
         except Failed as e:
             raise Failed("PAXFS_SEED=%d, round %d: %s" % (seed, i, e)) from e
+        outcomes["%s: %s" % (what, outcome)] += 1
+        reached["detected damage"] += outcome != "no effect"
+    faults.check_drawn(rounds)
     note(", ".join("%s %d" % o for o in sorted(outcomes.items())))

@@ -199,11 +199,14 @@ def a_refused_copy_can_be_checked_and_recovered_if_nothing_else_is_left(c):
     check(read(c, 2, "kept") == "kept", "the file is lost")
 
 
-def disturb(c, chance):
+EVENTS = "stop", "kill", "crash", "crash while starting", "isolate", "write"
+
+
+def disturb(c, chance, events):
     """One random event. All nodes run again afterwards."""
     k = chance.choice((1, 2, 3))
     other = chance.choice([n for n in (1, 2, 3) if n != k])
-    kind = chance.choice(("stop", "kill", "crash", "crash while starting", "isolate", "write"))
+    kind = events.draw()
     if kind in ("stop", "kill", "crash while starting"):
         (c.stop if kind == "stop" else c.kill)(k)
         write(c, other, "while-down")
@@ -227,35 +230,40 @@ def disturb(c, chance):
 def random_rollbacks_are_refused_before_a_vote_and_a_current_directory_never_is(c):
     seed = seeds.current()
     chance = random.Random(seed)
-    for turn in range(30 if harness.LONG else 2):
+    turns, events = 30 if harness.LONG else 2, seeds.Deck(chance, EVENTS)
+    is_stopped, starts_alone, is_cut = coins = [seeds.Deck(chance, (False, True)) for _ in range(3)]
+    for turn in range(turns):
         k = chance.choice((1, 2, 3))
         others = [n for n in (1, 2, 3) if n != k]
-        disturb(c, chance)
-        was_stopped = chance.random() < 0.5
+        disturb(c, chance, events)
+        was_stopped = is_stopped.draw()
         if was_stopped:
             c.stop(k)
         copy = take_copy(c, k)
         if was_stopped:
             c.start(k)
         for _ in range(chance.randrange(3)):
-            disturb(c, chance)
+            disturb(c, chance, events)
         await_witnesses(c, k, copy, others)
         for _ in range(chance.randrange(2)):
-            disturb(c, chance)
+            disturb(c, chance, events)
         write(c, k, "synced%d" % turn)
 
         stopped = chance.sample(others, chance.randrange(3))
         for n in chance.sample([k] + stopped, 1 + len(stopped)):
             chance.choice((c.stop, c.kill))(n)
         with rolled_back(c, k, copy):
-            if chance.random() < 0.5:
+            if starts_alone.draw():
                 start_alone(c, k, c.state(k), 1)
             for n in stopped:
                 c.start(n)
-            if chance.random() < 0.5:
+            if is_cut.draw():
                 c.cut(k, chance.choice(others))
             check_refused(c.state(k))
             c.heal()
         c.start(k)
         check(all(read(c, n, "synced%d" % turn) for n in (1, 2, 3)), "a synced file is lost")
     check(not any("event=copied" in c.log(k) for k in (1, 2, 3)), "a current directory was refused")
+    events.check_drawn(turns)
+    for coin in coins:
+        coin.check_drawn()

@@ -1,7 +1,7 @@
 """A host that has missed more than the logs retain fetches only the records that have changed.
 
 The test of fault steps needs a debug build: cmake --build --preset debug --target paxfs paxfsd"""
-import os, random, re, signal, subprocess, sys
+import collections, os, random, re, signal, subprocess, sys
 
 import harness, seeds
 from files import MIB, read
@@ -188,11 +188,13 @@ def a_host_that_fails_at_any_step_of_an_incremental_transfer_comes_back_equal(c)
     check(names.count("patch:data.mdb") > 1, "the patch had one commit: %s" % names)
     places = [(name, names[:i + 1].count(name)) for i, name in enumerate(names)
               if first <= i <= last and not name.startswith("room:") and "segment" not in name]
-    seed = seeds.current()
-    faults = ["%s,%d%s" % (name, count, error) for name, count in places
-              for error in ("", ",5", ",28")]  # killed, EIO, ENOSPC
-    for fault in faults if harness.LONG else random.Random(seed).sample(faults, FAULTS):
+    chance, reached = random.Random(seeds.current()), collections.Counter()
+    errors = {"killed": "", "EIO": ",5", "ENOSPC": ",28"}
+    faults = [(seeds.Deck(chance, places), kind) for kind in errors]
+    for number in seeds.rounds(len(places) * len(errors) if harness.LONG else FAULTS, reached, errors):
+        deck, kind = faults[number % len(faults)]
+        fault = "%s,%d%s" % (*deck.draw(), errors[kind])
         print(fault, flush=True)
-        run_with_fault(c, victim, other, fault)
+        reached[kind] += any(was_fault for _, was_fault in run_with_fault(c, victim, other, fault))
         c.start(victim)
         c.check_equal(60)

@@ -2,7 +2,7 @@
 (base/fault.h), and comes back with everything.
 
 Needs a debug build of the daemon for the one host: cmake --build --preset debug --target paxfs paxfsd"""
-import os, random
+import collections, os, random
 
 import harness, seeds
 from harness import REPOSITORY, check, note, run, test, wait_until
@@ -99,16 +99,15 @@ def a_host_killed_at_any_step_of_what_it_writes_comes_back_equal(c):
     chance = random.Random(seed)
     faults = [(name, chance.randint(1, max(1, names.count(name) // 2)) if chance.random() < 0.5 else 1)
               for name in places]
-    if not harness.LONG:
-        faults = chance.sample(faults, FAULTS)
-    happened = 0
-    for name, count in faults:
+    deck, reached = seeds.Deck(chance, faults), collections.Counter()
+    for _ in seeds.rounds(len(faults) if harness.LONG else FAULTS, reached, ["faults"]):
+        name, count = deck.draw()
         for error in ([0, 5] if harness.LONG else [0]): # killed; EIO
             fault = "%s,%d%s" % (name, count, ",%d" % error if error else "")
             print(fault, flush=True)
             steps = live(c, victim, other, fault)
             came = any(happens for _, happens in steps)
             check(came or count > 1, "it never came to the step %s" % fault)
-            happened += came
+            reached["faults"] += came
             come_back(c, victim, fault)
-    note("%d of %d steps, %d faults" % (len(faults), len(places), happened))
+    note("%d of %d steps, %d faults" % (len(deck.counts), len(places), reached["faults"]))

@@ -174,13 +174,13 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light:
     released.up(has_light)
     order = chance.sample(c.numbers(), len(c.numbers()))
     old_level = c.status(1)["membership"].get("level", 1) # version 0.1.0 reports none
-    load = Load(c, ())
+    load, ends = Load(c, ()), seeds.Deck(chance, (c.stop, c.kill))
     for k, start in [(k, c.start) for k in order] + [(order[0], released.start), (order[0], c.start)]:
         for node in order:
             load.begin(node)
         load.await_progress(10)
         with fetching(c, has_light and k != LIGHT):
-            chance.choice((c.stop, c.kill))(k)
+            ends.draw()(k)
             load.lost(k)
             load.await_progress(10, [other for other in order if other != k])
             start(k)
@@ -190,6 +190,7 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light:
         load.end() # fails if a host that stayed up saw an error
         if len({released.runs(node) for node in order}) == 2:
             do_everything(c)
+    ends.check_drawn()
     load.check_kept(order[0])
     if has_light:
         load.check_kept(LIGHT)

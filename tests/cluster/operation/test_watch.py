@@ -9,6 +9,7 @@ from watch_command import Watcher, memory_part
 
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
 MARKS = ("start", "progress", "reset")
+KINDS = {"create", "link", "delete", "rename", "exchange", "modify", "attrib"}
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -232,6 +233,7 @@ def the_stream_rebuilds_the_tree_across_hosts_and_crashes(c):
                 os.listdir(at(victim)) # it has caught up before the next crash
             moving += w.changes()[:r.randint(1, len(w.changes()))] # the client may stop at any record
             position = moving[-1]["position"]
+        wait_until(lambda: KINDS <= {change["kind"] for change in staying.changes()}, 30, "each kind of change occurs")
         stop.set()
         for worker in workers:
             worker.join()

@@ -82,6 +82,7 @@ class MirroredChanger(Changer):
             self.log.append(time.strftime("%T ") + step.__name__)
             step()
             self.log[-1] += ": done"
+        logged_step.__name__ = step.__name__
         return logged_step
 
     def pick(self, *types):
@@ -138,7 +139,7 @@ def the_copy_follows_random_changes_while_daemons_are_killed(c):
                 os.kill(wait_until(lambda: c.pid(victim), 20, "the daemon runs"), signal.SIGKILL)
                 changer.log.append("kill n%d" % victim)
                 kills += 1
-            changer.change(CHANGES_PER_ROUND // 2)
+            changer.change(CHANGES_PER_ROUND // 2, in_every_way=rounds == 1)
             await_copy(lsyncd, there, "\n".join(changer.log))
             rounds += 1
     note("%d changes tried, %d kills, %d names at the end" % (rounds * CHANGES_PER_ROUND, kills, len(contents(there))))

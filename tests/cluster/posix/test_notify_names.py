@@ -1,8 +1,8 @@
 """`paxfs notify`: the events that node 1 raises for the removals and renames of node 2.
 
 PAXFS_SEED=N reproduces the random changes, and PAXFS_NOTIFY_ROUNDS sets their amount."""
-import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal, struct
-import subprocess, time
+import collections, concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal
+import struct, subprocess, time
 
 import seeds
 from cached_files import Stalls, allow_stalls, inode_locked, is_unlinked, opened
@@ -500,6 +500,7 @@ def the_events_of_a_name_in_use_are_counted_and_survive_restarts(c):
 
 
 def change_at_random(rng, top):
+    """Returns the function that it has called, or None if that has failed."""
     paths = sorted(tree(top))
     directories = ["", *[path for path in paths if path.endswith("/") and path.count("/") < 4]]
     new = top + "/" + rng.choice(directories) + rng.choice("abcdef")
@@ -510,6 +511,7 @@ def change_at_random(rng, top):
     error = errno_of(*call)
     check(error in (0, errno.ENOENT, errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENOTEMPTY, errno.EINVAL,
                     errno.EPERM), "%s: %s" % (call, os.strerror(error)))
+    return None if error else call[0]
 
 
 @test(limit=120 + 10 * ROUNDS)
@@ -517,20 +519,22 @@ def an_index_follows_random_changes_through_delays_and_kills(c):
     seed = seeds.current()
     rng = random.Random(seed)
     here, there = watched_dir(c, "random")
+    done, kills_daemon = collections.Counter(), seeds.Deck(rng, (False, kernel() >= (6, 9)))
     with Index(here) as index:
-        for number in range(ROUNDS):
+        for number in seeds.rounds(ROUNDS, done, [write, os.mkdir, os.link, os.rename, exchange, shutil.rmtree, os.unlink]):
             replayer = await_active(c)
             with delayed(c) if number % 2 else contextlib.nullcontext():
                 for _ in range(60):
-                    change_at_random(rng, there)
+                    done[change_at_random(rng, there)] += 1
                     index.poll()
                 expected = tree(there)
             if number % 3 == 2:
                 select.select([index.fd], [], [], 1)
-                os.kill(rng.choice([c.pid(1), replayer]) if kernel() >= (6, 9) else replayer, signal.SIGKILL)
+                os.kill(c.pid(1) if kills_daemon.draw() else replayer, signal.SIGKILL)
                 await_active(c, other_than=replayer)
             index.expect(c, expected)
             check(tree(there) == expected, "an event has changed a name")
+    kills_daemon.check_drawn(ROUNDS // 3)
 
 
 @contextlib.contextmanager

@@ -245,7 +245,8 @@ def random_restores_with_little_room_keep_every_file(c):
     seed = seeds.current()
     outcomes = collections.Counter()
     small(c)
-    for i in range(int(os.environ.get("PAXFS_FAULTS") or (60 if harness.LONG else 6))):
+    rounds = int(os.environ.get("PAXFS_FAULTS") or (60 if harness.LONG else 6))
+    for i in seeds.rounds(rounds, outcomes, ["killed", "refused", "restored"]):
         rng, name = random.Random(seed + i), "r%d" % i
         tops = [c.mnt(k, name, "top") for k in (1, 2, 3)]
         top, changer = rng.choice(tops), Changer(rng, tops)
@@ -253,7 +254,7 @@ def random_restores_with_little_room_keep_every_file(c):
         changer.change(80)
         snapshot(c, 1, "create", name)
         rule, expected = Rule(top), describe_exactly(top)
-        changer.change(rng.choice([8, 20, 50]))
+        changer.change(rng.choice([8, 20, 50]), in_every_way=i == 0)
         rule.changed()
         if rng.random() < 0.3:
             snapshot(c, 1, "create", "later")

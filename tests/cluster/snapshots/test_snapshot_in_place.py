@@ -1,5 +1,5 @@
 """`paxfs snapshot restore --in-place`. PAXFS_SEED repeats the random test, and PAXFS_FAULTS sets its rounds."""
-import json, os, random, shutil, signal, subprocess
+import collections, json, os, random, shutil, signal, subprocess
 
 import harness, seeds
 from full_disks import small
@@ -210,16 +210,17 @@ def in_place_undoes_random_changes_while_hosts_are_killed(c):
     rng, states = random.Random(seed), {}
     changer = Changer(rng, [c.mnt(k) for k in (1, 2, 3)])
     changer.change(60)
-    for i in range(int(os.environ.get("PAXFS_FAULTS") or (60 if harness.LONG else 4))):
+    rounds, reached = int(os.environ.get("PAXFS_FAULTS") or (60 if harness.LONG else 4)), collections.Counter()
+    pauses = seeds.Deck(rng, ["unlinkat", "renameat2", "copy_file_range", "mkdirat,linkat", "ftruncate", "fchownat"])
+    for i in seeds.rounds(rounds, reached, ["interrupted restores"]):
         changer.change(15)
         snapshot(c, 1, "create", "s%d" % i)
         states["s%d" % i] = describe_exactly(c.mnt(1))
-        changer.change(30)
+        changer.change(30, in_every_way=i == 0)
         name, k = rng.choice(["s%d" % i, rng.choice(sorted(states))]), rng.randint(1, 3)
         before, count = describe_exactly(c.mnt(k)), len(snapshot_names(c, k))
-        calls = rng.choice(["unlinkat", "renameat2", "copy_file_range", "mkdirat,linkat", "ftruncate", "fchownat"])
         victim = [k, c.leader(), None, None][i % 4]
-        with paused(command(name, c.mnt(k)), calls + ",utimensat", rng.randint(1, 2)) as process:
+        with paused(command(name, c.mnt(k)), pauses.draw() + ",utimensat", rng.randint(1, 2)) as process:
             if victim:
                 c.kill(victim)
             elif i % 4 == 2:
@@ -227,6 +228,7 @@ def in_place_undoes_random_changes_while_hosts_are_killed(c):
         check(process.returncode == 0 or victim == k or i % 4 == 2, process.output)
         other = (victim or k) % 3 + 1
         if process.returncode != 0:
+            reached["interrupted restores"] += 1
             restore(name, c.mnt(other))
         if victim:
             c.start(victim)
@@ -239,6 +241,7 @@ def in_place_undoes_random_changes_while_hosts_are_killed(c):
             check_restored(before, undo, c.mnt(k))
             snapshot(c, k, "delete", name)
             del states[name]
+    pauses.check_drawn(rounds)
     c.check_equal()
     for k in 1, 2, 3:
         c.stop(k)

@@ -257,14 +257,16 @@ def an_old_instance_cannot_open_the_journal_by_a_lookup_from_before_a_restart(c)
 def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
     """After a restart, the daemon does not know how often the kernel has looked up each node ID of a file."""
     outages.need_takeover()
-    choices, k = random.Random(seeds.current()), HOME
+    k, restarts = HOME, (True, True, True, False, False)
+    steps = seeds.Deck(random.Random(seeds.current()), [(r, host) for r in restarts for host in (HOME, OTHER)])
     with Services() as services:
         s = Succession(c, services, "exclusive", "idle")
         for _ in range(15):
             s.break_locks()
-            if choices.random() < 0.6:
+            is_restarted, successor = steps.draw()
+            if is_restarted:
                 outages.restart(c, k, signal.SIGKILL)
-            k = choices.choice((HOME, OTHER))
+            k = successor
             s.start_successor(k)
             c.check_equal()
             with unchanged(s.path(WITNESS)):
@@ -272,6 +274,7 @@ def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
             s.old.process.end()
             s.old = s.new
         s.new.check_orders(s.orders)
+    steps.check_drawn()
 
 
 @test(up=False)

@@ -1,7 +1,7 @@
 """Compares `paxfs status` with reality under random faults of disks, links and processes.
 
 PAXFS_SEED repeats the choices of a run, and PAXFS_ROUNDS sets its number of rounds with faults."""
-import contextlib, os, random, subprocess, time
+import collections, contextlib, os, random, subprocess, time
 
 import distant_leader, harness, outages, seeds, status_faults
 from harness import PATIENCE, PAXFS, Failed, check, note, now, test, wait_end, wait_until
@@ -10,6 +10,7 @@ DISK = 512 * outages.MIB
 SETTLE_S = 60 # the status may overlook a fault for so long
 WRITE_S = 15
 QUIET_S = 5
+FAULTS = status_faults.OF_HOSTS + status_faults.OF_LINKS
 
 
 def poll(condition, seconds):
@@ -24,7 +25,7 @@ def poll(condition, seconds):
 class Round:
     def __init__(self, c, choices):
         self.c, self.choices = c, choices
-        self.faults, self.writers, self.seen = [], [], {}
+        self.faults, self.writers, self.seen, self.reached = [], [], {}, collections.Counter()
 
     def describe(self):
         lines = ["%s(n%d%s)" % (fault.__name__, k, ", n%d" % other if fault in status_faults.OF_LINKS else "")
@@ -88,6 +89,7 @@ class Round:
         is_fine, spare = self.claims()
         if is_fine:
             self.check_writes(self.c.data_hosts(), "a host is fine")
+            self.reached["claims that all is fine"] += 1
         working = self.check_verdicts()
         if spare == 0:
             return
@@ -99,6 +101,7 @@ class Round:
         check(working or len(broken) >= len(self.c.data_hosts()), "%d may fail, but no mount works" % spare)
         for k in victims:
             self.c.kill(k)
+        self.reached["claims that a host may fail"] += 1
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
         survivors = [k for k in working if k not in victims]
         reachable = [k for k in survivors if self.has_intact_link(k, set(self.c.members()) - {k, *victims})]
@@ -152,15 +155,16 @@ class Round:
             check(self.is_healthy(), "the status warns without a fault")
             time.sleep(0.2)
 
-    def run(self, fault_count):
+    def run(self, fault_count, deck):
         members = self.c.members()
         for k in self.choices.sample(members, fault_count):
-            self.faults.append((self.choices.choice(status_faults.OF_HOSTS + status_faults.OF_LINKS), k,
+            self.faults.append((deck.draw() if deck else self.choices.choice(FAULTS), k,
                                 self.choices.choice([n for n in members if n != k])))
         self.faults.sort(key=lambda fault: fault[0] is not status_faults.dead_mount) # mount after the others have ended
         with contextlib.ExitStack() as stack:
             for fault, k, other in self.faults:
                 stack.enter_context(fault(self.c, k, other))
+                self.reached["faults"] += 1
             if self.faults:
                 poll(lambda: self.claims() == (False, 0), SETTLE_S)
             else:
@@ -169,19 +173,26 @@ class Round:
         self.recover()
 
 
-def compare(c, fault_counts):
-    seed = seeds.current()
+def compare(c, fault_counts, may_repeat=False):
+    """@may_repeat: a kind of fault can occur again before all others have occurred."""
+    seed, reached = seeds.current(), collections.Counter()
+    deck = None if may_repeat else seeds.Deck(random.Random("%d %s" % (seed, c.has_arbiter)), FAULTS)
     c.give_disks(DISK).up()
     wait_until(Round(c, None).is_healthy, 30, "all hosts are fine")
     for number in range(rounds() + 1):
         choices = random.Random("%d %d %d %s" % (seed, number, c.nodes, c.has_arbiter))
         current = Round(c, choices)
         try:
-            current.run(choices.choice(fault_counts) if number < rounds() else 0)
+            current.run(choices.choice(fault_counts) if number < rounds() else 0, deck)
         except Failed as failure:
             raise Failed("PAXFS_SEED=%d, round %d, %s: %s%s" % (seed, number, current.describe(), failure,
                                                                 current.describe_statuses())) from failure
         note(current.describe())
+        reached += current.reached
+    seeds.check_reached(reached, ["faults"], rounds())
+    seeds.check_reached(reached, ["claims that all is fine", "claims that a host may fail"])
+    if deck:
+        deck.check_drawn(rounds())
 
 
 def rounds():
@@ -203,4 +214,4 @@ def the_status_beside_an_arbiter_is_true(c):
 
 @test(nodes=5, up=False, limit=LIMIT_S)
 def the_status_of_five_voters_is_true(c):
-    compare(c, (1, 2, 2, 3))
+    compare(c, (1, 2, 2, 3), may_repeat=True) # tests/seeds depends on these choices

@@ -1,4 +1,5 @@
 """Random changes of a directory tree, and an exact comparison of two trees."""
+import collections
 import ctypes
 import errno
 import os
@@ -7,9 +8,11 @@ import stat
 import struct
 
 from harness import check
+from seeds import check_reached
 from trees import all_paths, describe, differences
 
 CHUNK = 32768
+EXTRA_CHANGES_MAX = 1000
 NAMES = "a", "b", "c", "d", "e \n", os.fsdecode(b"\xff")  # few, so that changes collide
 REFUSALS = errno.EEXIST, errno.ENOTEMPTY, errno.EISDIR, errno.ENOTDIR, errno.EINVAL, errno.ENODATA, errno.EXDEV
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -55,23 +58,35 @@ class Changer:
     def __init__(self, rng, tops):
         self.rng, self.tops, self.top, self.modes = rng, tops, tops[0], {}
 
-    def change(self, count):
+    def change(self, count, in_every_way=False):
+        """Tries @count changes. With @in_every_way, it continues until each kind of change has succeeded."""
         of_names = [self.create] * 4 + [self.mkdir, self.rename] * 3 + [
             self.link, self.link, self.special, self.remove, self.exchange, self.copy]
         others = [self.write, self.write, self.truncate, self.punch, self.chown, self.chmod, self.xattr, self.acl,
                   self.utime]
-        for i in range(count):
-            if i == 0 or self.modes is None:
+        done, self.modes = collections.Counter(), None
+
+        def attempt(steps):
+            if self.modes is None:
                 self.modes = {os.path.relpath(p, self.top): os.lstat(p).st_mode for p in all_paths(self.top)}
-            self.top, step = self.rng.choice(self.tops), self.rng.choice(of_names + others)
+            self.top, step = self.rng.choice(self.tops), self.rng.choice(steps)
             try:
                 step()
+                done[step] += 1
             except IndexError:  # there is no such file yet
                 pass
             except OSError as error:
                 check(error.errno in REFUSALS, "%s: %s" % (step.__name__, error))
             if step in of_names:
                 self.modes = None
+
+        for _ in range(count):
+            attempt(of_names + others)
+        if in_every_way:
+            for i in range(1, EXTRA_CHANGES_MAX):
+                if missing := [step for step in of_names + others if not done[step]]:
+                    attempt(missing if i % 8 else of_names) # a missing kind may need a file, or a free name
+            check_reached(done, dict.fromkeys(of_names + others))
 
     def pick(self, *types):
         """Without @types, anything but the top directory."""

@@ -257,7 +257,8 @@ def a_restore_in_a_container_refuses_owners_that_are_not_mapped(c):
 @test(nodes=1, limit=1200)
 def random_restores_that_cannot_exceed_a_quota_fit_the_predicted_room(c):
     seed, outcomes = seeds.current(), collections.Counter()
-    for i in range(int(os.environ.get("PAXFS_FAULTS") or (40 if harness.LONG else 4))):
+    rounds = int(os.environ.get("PAXFS_FAULTS") or (40 if harness.LONG else 4))
+    for i in seeds.rounds(rounds, outcomes, ["refused", "restored"]):
         rng, name = random.Random(seed + i), "r%d" % i
         top = volume(c, 1, "create", name)["path"]
         changer = Changer(rng, [top])
@@ -270,7 +271,7 @@ def random_restores_that_cannot_exceed_a_quota_fit_the_predicted_room(c):
             old = json.loads(run(PAXFS, "quota", "list", top, "--json").output)["quotas"][0]
             arguments = command(name, top, "--no-undo")
         expected = describe_exactly(top)
-        changer.change(rng.choice([8, 20, 50]))
+        changer.change(rng.choice([8, 20, 50]), in_every_way=i == 0)
         for path in [path for path in all_paths(top) if stat.S_ISREG(os.lstat(path).st_mode) and rng.random() < 0.5]:
             os.unlink(path)
             write(path, os.urandom(rng.randrange(200 * KIB)))

@@ -2,7 +2,7 @@
 a fault of one host loses no change whose call has returned."""
 import errno, json, mmap, os, random, signal, threading, time
 
-import harness
+import harness, seeds
 from changes import Changes, check_times
 from files import as_user, read
 from harness import PAXFS, check, note, now, run, test, wait_until
@@ -371,9 +371,10 @@ def changes_before_a_sync_survive_a_power_cut_of_all_hosts(c):
 
 @test(limit=300)
 def a_host_that_loses_power_loses_no_change_that_has_returned(c):
+    syncs = seeds.Deck(random, (0, 50, 400))
     for turn in range(long(4)):
         k = turn % 3 + 1
-        work = Changes(c, k, "power%d" % turn, syncs_each=random.choice((0, 50, 400)))
+        work = Changes(c, k, "power%d" % turn, syncs_each=syncs.draw())
         work.await_more(100 + random.randrange(400))
         if turn % 2: # so that its last change is unconfirmed
             suspend(c, k, "is cut off")
@@ -385,6 +386,7 @@ def a_host_that_loses_power_loses_no_change_that_has_returned(c):
         check(work.kept(others(k)[1]) == kept, "the other hosts differ")
         c.start(k)
         check(work.kept(k) == kept, "n%d differs from the other hosts" % k)
+    syncs.check_drawn()
     check_no_loss(c)
 
 
