@@ -156,7 +156,11 @@ def work(top, seed, stop, failures):
             os.mkdir(own)
         for _ in range(10):
             touch(os.path.join(own, "new"), b"x")
-            os.rename(os.path.join(own, "new"), os.path.join(own, str(r.randrange(5))))
+            name = os.path.join(own, str(r.randrange(5)))
+            os.rename(os.path.join(own, "new"), name)
+        with contextlib.suppress(FileExistsError): # a link between two random paths seldom succeeds
+            os.link(name, os.path.join(own, "link"))
+        os.unlink(os.path.join(own, "link"))
 
     calls = [lambda: os.mkdir(path())] * 3 + [lambda: touch(path(), b"x")] * 2 + [
         lambda: os.unlink(path()), lambda: os.rmdir(path()), lambda: os.rename(path(), path()),

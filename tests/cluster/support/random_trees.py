@@ -86,7 +86,7 @@ class Changer:
             for i in range(1, EXTRA_CHANGES_MAX):
                 if missing := [step for step in of_names + others if not done[step]]:
                     attempt(missing if i % 8 else of_names) # a missing kind may need a file, or a free name
-            check_reached(done, dict.fromkeys(of_names + others))
+            check_reached(done, of_names + others)
 
     def pick(self, *types):
         """Without @types, anything but the top directory."""

@@ -47,7 +47,7 @@ def copy_of(function, seed):
 
 def check_reached(counts, situations, minimum=1):
     """Each of @situations must occur @minimum times in the Counter @counts."""
-    missed = ["%s: %d" % (getattr(s, "__name__", s), counts[s]) for s in situations if counts[s] < minimum]
+    missed = ["%s: %d" % (getattr(s, "__name__", s), counts[s]) for s in dict.fromkeys(situations) if counts[s] < minimum]
     check(not missed, "too rarely reached, with a minimum of %d: %s" % (minimum, ", ".join(missed)))
 
 
