@@ -21,14 +21,14 @@ static int append(void *buffer, const uint8_t *bytes, size_t size)
     return size ? buffer_append(buffer, bytes, size) : 0;
 }
 
-void backup_file_of_store(struct store_fixture *f, struct buffer *out)
+int backup_file_open(struct store_fixture *f, struct backup_header h)
 {
     static const _Atomic bool never;
     const struct backup_patience patience = {.is_cancelled = &never};
-    const struct backup_header h = {.level = store_level(f->store), .slot = f->slot};
     int fd = memfd_create("backup", 0), pages = memfd_create("pages", 0);
     uint64_t size;
     struct view view;
+    h.level = store_level(f->store);
     if (h.level >= LEVEL_EIGHTH) {
         ASSERT(view_open_latest(&view, f->store) == 0);
         ASSERT(dump_write(&view, fd, &h, &patience, &size) == 0);
@@ -37,10 +37,18 @@ void backup_file_of_store(struct store_fixture *f, struct buffer *out)
         ASSERT(store_export(f->store, pages) == 0 && lseek(pages, 0, SEEK_SET) == 0);
         ASSERT(backup_write(pages, fd, &h, &patience, succeed, NULL, &size) == 0);
     }
+    close(pages);
+    ASSERT(lseek(fd, 0, SEEK_CUR) == (off_t)size && lseek(fd, 0, SEEK_SET) == 0);
+    return fd;
+}
+
+void backup_file_of_store(struct store_fixture *f, struct buffer *out)
+{
+    const int fd = backup_file_open(f, (struct backup_header){.slot = f->slot});
+    const size_t size = (size_t)lseek(fd, 0, SEEK_END);
     void *bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
     ASSERT(bytes != MAP_FAILED && append(out, bytes, size) == 0);
     munmap(bytes, size);
-    close(pages);
     close(fd);
 }
 

@@ -4,9 +4,14 @@
 #define SUPPORT_BACKUP_FILES_H
 
 #include "backup/salvage/salvage.h"
+#include "fs/store/maintenance/backup.h"
 #include "tests/support/tree_backup.h"
 
 enum { BACKUP_FILES_MAX = 3 };
+
+/* Returns the descriptor of a backup of the whole store. It has the header @h, but the feature
+ * level of the store. */
+int backup_file_open(struct store_fixture *f, struct backup_header h);
 
 /* Append to @out. */
 void backup_file_of_store(struct store_fixture *f, struct buffer *out);

@@ -13,10 +13,8 @@ void store_diff_build_sums(struct store_fixture *f)
 
 void store_diff_init_fixture(struct store_fixture *f)
 {
-    store_fixture_init_at(f, FIXTURE_HOSTS, LEVEL_FIRST);
-    for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
-        store_fixture_as(f, node);
-    store_fixture_raise(f, LEVEL_FIFTH);
+    store_fixture_init_cluster(f, FIXTURE_HOSTS);
+    store_fixture_require(f, LEVEL_FIFTH);
     store_diff_build_sums(f);
 }
 

@@ -14,7 +14,7 @@ struct store_diff {
     uint8_t question[DIFF_QUESTION_MAX], answer[DIFF_ANSWER_MAX];
 };
 
-/* A cluster of FIXTURE_HOSTS members at feature level 5, with complete range sums. */
+/* A cluster of FIXTURE_HOSTS members at test_level(LEVEL_FIFTH), with complete range sums. */
 void store_diff_init_fixture(struct store_fixture *f);
 void store_diff_build_sums(struct store_fixture *f);
 

@@ -14,8 +14,8 @@ enum { CHAIN_MAX = 64 };
 
 void tree_backup_init_fixture(struct store_fixture *f)
 {
-    store_fixture_init_at(f, 1, LEVEL_FIRST);
-    store_fixture_raise(f, LEVEL_SIXTH);
+    store_fixture_init(f);
+    store_fixture_require(f, LEVEL_SIXTH);
 }
 
 static void apply_named(struct store_fixture *f, enum fs_op op, const char *name)

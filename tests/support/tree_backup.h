@@ -8,7 +8,7 @@
 
 enum { TREE_BACKUP_CLUSTER = 0x1234, TREE_BACKUP_ERROR_SIZE = 512 };
 
-/* A fixture at feature level 6. */
+/* A fixture with one member, at test_level(LEVEL_SIXTH). */
 void tree_backup_init_fixture(struct store_fixture *f);
 struct tree_snapshot tree_backup_snapshot(struct store_fixture *f, const char *name);
 void tree_backup_delete(struct store_fixture *f, const char *name);
