@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "fs/store/records/chunk_checksum.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
 enum { INO = 7, SLOT = 100, SIZE = 50, HOLE = 13, CALLS_MAX = 4096, SENT_MAX = 16384 };
@@ -579,6 +580,9 @@ static struct packet {
     uint64_t index, applied;
 } packets[1024];
 static uint32_t packet_count, served;
+static struct {
+    uint64_t lost_chunks, repeated_chunks, corrupt_chunks;
+} reached;
 
 static uint32_t below(uint64_t bound)
 {
@@ -618,11 +622,15 @@ static void step_network(void)
     for (uint32_t count = below(10); count > 0 && packet_count > 0; count--) {
         struct packet *p = &packets[below(packet_count)];
         struct peer_chunk chunk = chunk_of(p->request, p->index, p->applied);
-        chunk.bytes += below(100) == 0;
-        if (below(50))
+        const bool is_corrupt = below(100) == 0, arrives = below(50), stays = below(10) == 0;
+        chunk.bytes += is_corrupt;
+        if (arrives)
             receive(chunk);
-        if (below(10))
+        if (!stays)
             *p = packets[--packet_count];
+        reached.lost_chunks += !arrives && !stays;
+        reached.repeated_chunks += arrives && stays;
+        reached.corrupt_chunks += arrives && is_corrupt;
     }
     if (below(100) == 0)
         sources.members = below(8);
@@ -651,8 +659,14 @@ Test(fetches, every_call_ends_once_despite_lost_repeated_and_reordered_messages)
         cr_assert_neq(calls[i].result, WAITING, "call %" PRIu32 " never ends", i);
         successes += calls[i].result == 0;
     }
-    cr_expect(successes > 500 && fetches_totals(all).failures > 100, "too little happened");
-    cr_expect(chunk_cache_totals(cache).hits > 0 && chunk_cache_totals(cache).errors == 0);
+    expect_reached("successful calls", successes, 501);
+    expect_reached("failed fetches", fetches_totals(all).failures, 101);
+    expect_reached("cache hits", chunk_cache_totals(cache).hits, 300);
+    EXPECT_REACHED(lost_chunks, 50);
+    EXPECT_REACHED(repeated_chunks, 300);
+    EXPECT_REACHED(corrupt_chunks, 30);
+    cr_expect(reached_all());
+    cr_expect_eq(chunk_cache_totals(cache).errors, 0);
     cr_expect_eq(fetches_totals(all).waiting, 0);
     call_count++; /* the next call may be cancelled already */
 

@@ -21,6 +21,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "tests/support/fetched_span.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
@@ -79,7 +80,7 @@ static void open_stores(uint64_t cells, uint64_t deletions_max)
     cr_assert_eq(write_buffer_open(light.store, OWN, memory, 64 * MIB, &buffer), 0);
     newest.on_applied = log_slot;
     store_fixture_as(&newest, FOREIGN);
-    store_fixture_raise(&newest, LEVEL_FINISHED);
+    store_fixture_raise(&newest, test_level(LEVEL_FOURTEENTH));
     dir = made(op_mkdir(&newest, FS_ROOT_INO, "dir", 0777));
 }
 
@@ -487,7 +488,7 @@ Test(rule, read_ahead_omits_scattered_readers_holes_and_buffered_chunks)
 
 /* ---- random histories ---- */
 
-enum { STEPS = 700, RANDOM_CELLS = 40, SPAN_CHUNKS = 8 };
+enum { STEPS = 700, FINAL_COPIES = 10, RANDOM_CELLS = 40, SPAN_CHUNKS = 8 };
 enum view { LIVE, SNAPSHOT, BUFFERED, SYMLINK, VIEWS };
 
 static struct tree_snapshot_history h;
@@ -659,6 +660,19 @@ static void write_behind(void)
     read_some(LIVE, 0, ino);
 }
 
+/* Some histories have almost no successful copy that is a batch of its own. */
+static void copy_within_file(void)
+{
+    const uint64_t ino = change_named_file();
+    if (!ino || op_write(&newest, ino, 0, "data", 4, 0).error)
+        return;
+    catch_up();
+    const struct fs_command copy = {
+        .op = FS_COPY, .ino = ino, .from_ino = ino, .offset = CHUNK_SIZE + below(2), .size = 4};
+    (void)decide(OWN, copy);
+    apply_batch();
+}
+
 static void step(void)
 {
     const struct fs_command c = next_command(below(3) == 0);
@@ -692,19 +706,41 @@ static bool has_seen_every_case(void)
     return seen.own && seen.foreign && seen.copied && seen.buffer_misses && seen.refusals;
 }
 
+/* The history continues until it has seen every case, so each minimum can be 1. */
+static void expect_every_case(void)
+{
+    expect_reached("hits in live files", seen.hits[LIVE], 1);
+    expect_reached("misses in live files", seen.misses[LIVE], 1);
+    expect_reached("hits in snapshots", seen.hits[SNAPSHOT], 1);
+    expect_reached("misses in snapshots", seen.misses[SNAPSHOT], 1);
+    expect_reached("hits in buffered files", seen.hits[BUFFERED], 1);
+    expect_reached("misses in buffered files", seen.misses[BUFFERED], 1);
+    expect_reached("hits in symbolic links", seen.hits[SYMLINK], 1);
+    expect_reached("misses in symbolic links", seen.misses[SYMLINK], 1);
+    expect_reached("chunks of own writes", seen.own, 1);
+    expect_reached("chunks of foreign changes", seen.foreign, 1);
+    expect_reached("chunks of own copies", seen.copied, 1);
+    expect_reached("misses of buffered changes", seen.buffer_misses, 1);
+    expect_reached("refusals of early requests", seen.refusals, 1);
+    cr_expect(reached_all());
+}
+
 static void run(uint64_t seed, uint64_t deletions_max)
 {
     open_stores(RANDOM_CELLS, deletions_max);
     tree_snapshot_history_init(&h, test_seed_from(seed));
-    for (int i = 0; i < STEPS || (i < 4 * STEPS && !has_seen_every_case()); i++)
+    for (int i = 0; i < STEPS || (i < 4 * STEPS && !has_seen_every_case()); i++) {
         step();
+        if (i >= STEPS - FINAL_COPIES && (i < STEPS || !seen.copied))
+            copy_within_file();
+    }
     for (size_t i = 0; i < ARRAY_COUNT(in_flight); i++)
         free(in_flight[i].reply);
     catch_up();
     store_fixture_scan(&newest, UINT64_MAX);
     cr_expect(same_light_digest(&newest, &light));
     cr_expect_eq(chunk_cache_totals(cache).errors, 0);
-    cr_expect(has_seen_every_case(), "too little happened");
+    expect_every_case();
 }
 
 TestSuite(random, .fini = close_stores);

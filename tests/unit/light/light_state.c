@@ -13,6 +13,7 @@
 #include "state/config.h"
 #include "state/full_members.h"
 #include "state/known.h"
+#include "tests/support/store_fixture.h"
 
 static char dir[] = "/tmp/paxfs-light-XXXXXX", error[512];
 
@@ -129,7 +130,7 @@ static void begin_voters(struct membership *m, uint32_t count, int name_size)
         snprintf(voters[i].address, sizeof voters[i].address, "127.0.0.%u:1", i + 1);
     }
     membership_begin(m, voters, count);
-    membership_raise_level(m, LEVEL_FOURTEENTH);
+    membership_raise_level(m, test_level(LEVEL_FOURTEENTH));
 }
 
 Test(full_members, are_the_recorded_voters_that_have_the_files)

@@ -208,8 +208,8 @@ static uint64_t dir;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FOURTEENTH);
+    store_fixture_init(&f);
+    store_fixture_require(&f, LEVEL_FOURTEENTH);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     file_write = write_of(10);
     file_write.ino = made(op_create(&f, dir, "file", 0666, 0));

@@ -20,6 +20,7 @@
 #include "fs/store/records/tree.h"
 #include "fs/store/stub_transfer/stub_stream.h"
 #include "rpc/frame.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/store_checks.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_ops.h"
@@ -83,7 +84,7 @@ static void add_each_kind_of_record(void)
 {
     old_file = add_file("old", noise.old, sizeof noise.old); /* its records have no bodies */
     add_xattr(old_file, "user.old", noise.xattr, 12 * KIB);
-    store_fixture_raise(&donor, LEVEL_FOURTEENTH);
+    store_fixture_raise(&donor, test_level(LEVEL_FOURTEENTH));
     large_file = add_file("large", noise.large, sizeof noise.large);
     small_file = add_file("small", noise.small, sizeof noise.small);
     const uint64_t copy = add_file("copy", "x", 1);
@@ -205,6 +206,11 @@ static size_t first_record(unsigned table)
 
 TestSuite(transfer, .init = setup, .fini = teardown);
 
+/* The successful random commands. */
+static struct {
+    uint64_t writes, copies, snapshots;
+} reached;
+
 static void apply_random_commands(uint64_t seed)
 {
     static struct tree_snapshot_history h;
@@ -213,7 +219,20 @@ static void apply_random_commands(uint64_t seed)
         const struct fs_command c = tree_snapshot_history_next(&h);
         const struct fs_outcome o = store_fixture_apply(&donor, &c);
         tree_snapshot_history_note(&h, &c, &o);
+        if (o.error)
+            continue;
+        reached.writes += c.op == FS_WRITE;
+        reached.copies += c.op == FS_COPY || c.op == FS_SNAPSHOT_COPY;
+        reached.snapshots += c.op == FS_SNAPSHOT;
     }
+}
+
+static void expect_enough_commands(void)
+{
+    EXPECT_REACHED(writes, 6);
+    EXPECT_REACHED(copies, 1);
+    EXPECT_REACHED(snapshots, 3);
+    cr_expect(reached_all());
 }
 
 Test(transfer, gives_the_state_of_the_log_and_continues_like_it)
@@ -228,6 +247,7 @@ Test(transfer, gives_the_state_of_the_log_and_continues_like_it)
     store_diff_build_sums(&donor);
     store_diff_build_sums(&receiver);
     cr_expect(same_light_digest(&donor, &receiver));
+    expect_enough_commands();
 }
 
 Test(transfer, is_durable_and_stores_large_values_in_bodies)
@@ -308,6 +328,7 @@ Test(donor, sends_one_commit_while_it_is_written_to)
 {
     enlarge(2 * MIB);
     expect_same_stream(change_donor);
+    expect_enough_commands();
 }
 
 static void compact_donor(void)
@@ -321,6 +342,7 @@ Test(donor, sends_one_commit_while_it_is_compacted)
 {
     enlarge(2 * MIB);
     expect_same_stream(compact_donor);
+    expect_enough_commands();
 }
 
 Test(donor, needs_no_intact_file_data)

@@ -49,6 +49,17 @@ static void write_at(uint64_t ino, uint64_t offset, size_t size)
     cr_assert_eq(op_write(&full, ino, offset, noise + full.slot, size, 0).error, 0);
 }
 
+static void copy_chunk(void)
+{
+    const struct fs_command copy = {.op = FS_COPY,
+                                    .ino = copied,
+                                    .from_ino = large,
+                                    .from_offset = CHUNK_SIZE,
+                                    .size = CHUNK_SIZE};
+    cr_assert_eq(store_fixture_apply(&full, &copy).error, 0);
+}
+
+/* The files are older than the light digest, so that the scan has work to do. */
 static void create_files(void)
 {
     struct prng prng = {1};
@@ -64,22 +75,22 @@ static void create_files(void)
     symbolic_link = made(op_symlink(&full, FS_ROOT_INO, "link", "target"));
     copied = made(op_create(&full, FS_ROOT_INO, "copied", 0666, 0));
     write_at(large, 0, LARGE_CHUNKS * CHUNK_SIZE);
-    const struct fs_command copy = {.op = FS_COPY,
-                                    .ino = copied,
-                                    .from_ino = large,
-                                    .from_offset = CHUNK_SIZE,
-                                    .size = CHUNK_SIZE};
-    cr_assert_eq(store_fixture_apply(&full, &copy).error, 0);
+    copy_chunk();
     write_at(small, 0, SMALL_SIZE);
     store_diff_build_sums(&full);
     store_diff_build_sums(&second);
+}
+
+static void raise_level(void)
+{
+    store_fixture_raise(&full, test_level(LEVEL_FOURTEENTH));
 }
 
 /* No scan has begun. */
 static void setup(void)
 {
     create_files();
-    store_fixture_raise(&full, LEVEL_FOURTEENTH);
+    raise_level();
 }
 
 static void teardown(void)
@@ -124,6 +135,8 @@ TestSuite(format, .init = create_files, .fini = teardown);
 
 Test(format, a_stub_has_a_zero_the_size_and_the_slot)
 {
+    raise_level();
+    write_at(small, 0, SMALL_SIZE);
     uint8_t stub[24] = {[14] = 0x01, [15] = 0x23, [23] = (uint8_t)full.slot};
     cr_assert_eq(load(&light, first_chunk(small)), sizeof stub);
     cr_expect_arr_eq(value, stub, sizeof stub);
@@ -137,6 +150,8 @@ Test(format, a_stub_has_a_zero_the_size_and_the_slot)
 Test(format, a_reference_is_the_same_in_both_kinds_of_store)
 {
     uint8_t reference[24];
+    raise_level();
+    copy_chunk();
     cr_assert_eq(load(&full, first_chunk(copied)), sizeof reference);
     memcpy(reference, value, sizeof reference);
     cr_assert_eq(load(&light, first_chunk(copied)), sizeof reference);
@@ -188,7 +203,7 @@ Test(format, meta_stays_short_until_the_feature_level_rises)
     store_diff_build_sums(&full);
     write_at(small, 0, 1);
     cr_expect_eq(load(&full, meta), 105);
-    store_fixture_raise(&full, LEVEL_FOURTEENTH);
+    raise_level();
     store_diff_build_sums(&full);
     cr_expect_eq(load(&full, meta), 145);
     cr_expect(same_digest(store_fixture_digest(&full), store_fixture_digest(&second)));

@@ -62,8 +62,8 @@ static void setup(void)
 {
     char path[160];
     struct wal_recovered recovered;
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
-    store_fixture_session(&f, 2, 1);
+    store_fixture_init_cluster(&f, 3);
+    store_fixture_as(&f, 2);
     made(op_create(&f, ROOT, "stored", 0644, 0));
     store_fixture_checkpoint(&f);
     cr_assert_eq(note_write(f.dir, "config", config_text), 0);
@@ -336,7 +336,7 @@ static void accept_level(uint64_t ahead)
         write_u64(&w, node);
         write_u64(&w, 1);
     }
-    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = LEVEL_SECOND};
+    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = test_level(LEVEL_SECOND)};
     c.data = ready;
     c.data_size = sizeof ready;
     accept_command(ahead, &c, 1);
@@ -384,7 +384,7 @@ Test(recover, a_cluster_too_young_for_a_checkpoint_is_in_its_log)
     cr_expect_eq(store_applied(f.store), 5);
     struct membership m;
     store_membership(f.store, &m);
-    cr_expect_eq(m.level, LEVEL_SECOND, "what its members had agreed on counts");
+    cr_expect_eq(m.level, test_level(LEVEL_SECOND), "what its members had agreed on counts");
 }
 
 /* ---- interrupted ---- */

@@ -14,8 +14,8 @@
 #include "base/disk.h"
 #include "cli/offline/restore.h"
 #include "state/wal/wal.h"
+#include "tests/support/backup_files.h"
 #include "tests/support/cut_short.h"
-#include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT   FS_ROOT_INO
@@ -30,27 +30,11 @@ static int file;
 
 /* ---- fixtures ---- */
 
-static int yes(void *context)
+static int backup_of(struct store_fixture *f, uint64_t slot)
 {
-    (void)context;
-    return 0;
-}
-
-static int backup_of(struct store *s, uint64_t slot)
-{
-    static const _Atomic bool never = false;
-    struct backup_patience p = {.idle_ns = NS_PER_S, .is_cancelled = &never};
-    struct backup_header h = {.cluster_id = 0xABCD, .slot = slot, .time_ns = store_time_ns(s)};
-    struct store_copy c = store_copy_of(s);
-    FILE *body = tmpfile(), *out = tmpfile();
-    cr_assert(body && out);
-    cr_assert_eq(fwrite(c.bytes, 1, c.size, body), c.size);
-    rewind(body);
-    uint64_t size;
-    cr_assert_eq(backup_write(fileno(body), fileno(out), &h, &p, yes, NULL, &size), 0);
-    store_copy_free(&c);
-    fclose(body);
-    return dup(fileno(out)); /* @out stays: the tests are short */
+    struct backup_header h = {
+        .cluster_id = 0xABCD, .slot = slot, .time_ns = store_time_ns(f->store)};
+    return backup_file_open(f, h);
 }
 
 /* Three members with sessions, an invitation, files, and an orphan of the very last slot. */
@@ -61,16 +45,16 @@ static void setup(void)
     snprintf(base, sizeof base, "/tmp/paxfs_restore.XXXXXX");
     cr_assert(mkdtemp(base));
     snprintf(state, sizeof state, "%s/state", base);
-    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
-    store_fixture_session(&donor, 2, 1);
-    store_fixture_session(&donor, 3, 1);
+    store_fixture_init_cluster(&donor, 3);
+    store_fixture_as(&donor, 2);
+    store_fixture_as(&donor, 3);
     uint64_t ino = made(op_create(&donor, ROOT, "f", 0644, 0));
     op_write(&donor, ino, 0, data, sizeof data, 0);
     op_mkdir(&donor, ROOT, "d", 0755);
     op_invite(&donor, "n04", 9, NS_PER_S * 1000, true, 0);
     op_create(&donor, ROOT, "orphan", 0644, 0);
     op_unlink(&donor, ROOT, "orphan");
-    file = backup_of(donor.store, store_applied(donor.store));
+    file = backup_of(&donor, store_applied(donor.store));
 }
 
 static void teardown(void)
@@ -203,14 +187,14 @@ Test(restore, a_damaged_backup_changes_nothing)
     cr_assert_eq(pwrite(file, &byte, 1, size / 2), 1);
     cr_assert_eq(ftruncate(file, size - 1000), 0);
     cr_expect_eq(run(), -EBADMSG);
-    cr_expect(strstr(error, "cut"), "%s", error);
+    cr_expect(strstr(error, "truncated"), "%s", error);
     cr_expect_neq(access(state, F_OK), 0, "a directory was made");
 }
 
 Test(restore, one_that_is_older_than_it_says_is_refused)
 {
     close(file);
-    file = backup_of(donor.store, store_applied(donor.store) + 1);
+    file = backup_of(&donor, store_applied(donor.store) + 1);
     cr_expect_eq(run(), -EBADMSG);
     cr_expect_not(has_file(state, "config"));
     cr_expect_not(has_file(state, "checkpoint"));
@@ -223,7 +207,7 @@ Test(restore, one_in_which_nothing_happened_is_refused)
     store_fixture_init_blank(&blank);
     store_fixture_begin_members(&blank, 1);
     close(file);
-    file = backup_of(blank.store, 0);
+    file = backup_of(&blank, 0);
     cr_expect_eq(run(), -EBADMSG);
     cr_expect(strstr(error, "paxfs init"), "%s", error);
     store_fixture_deinit(&blank);
@@ -278,7 +262,9 @@ Test(restore, interrupted_anywhere_it_starts_no_daemon_and_can_be_run_again, .ti
 static int no_room(const char *step, const char *path)
 {
     (void)path;
-    return strcmp(step, "append") == 0 ? -ENOSPC : 0;
+    /* A backup with frames is loaded through LMDB, after a check of the free space. */
+    const char *failing = store_level(donor.store) < LEVEL_EIGHTH ? "append" : "room";
+    return strcmp(step, failing) == 0 ? -ENOSPC : 0;
 }
 
 Test(restore, a_full_disk_is_said_and_nothing_is_left_on_it)

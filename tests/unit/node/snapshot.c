@@ -18,6 +18,7 @@
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "tests/support/letters.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/store_checks.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
@@ -190,7 +191,7 @@ static void set_up_hosts(bool has_sums)
         if (has_sums)
             store_diff_init_fixture(&donors[i]);
         else
-            store_fixture_init_at(&donors[i], 3, LEVEL_FIRST);
+            store_fixture_init_cluster(&donors[i], 3);
         fill(&donors[i], 6);
         struct snapshot_send_edges edges = {.context = &donors[i],
                                             .export = export_donor,
@@ -349,7 +350,7 @@ Test(snapshot, a_blank_host_gets_the_whole_state)
 Test(snapshot, a_host_that_was_away_gets_a_newer_state)
 {
     store_fixture_deinit(&receiver);
-    store_fixture_init_at(&receiver, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&receiver, 3);
     fill(&receiver, 1);
     snapshot_receive_free(receive);
     begin_receiver();
@@ -357,18 +358,30 @@ Test(snapshot, a_host_that_was_away_gets_a_newer_state)
     expect_state_of(&donors[1]);
 }
 
+static uint64_t lost_messages;
+
 static uint32_t lose_some(struct letter *l)
 {
     (void)l;
-    return rand() % 7 != 0;
+    bool is_lost = rand() % 7 == 0;
+    lost_messages += is_lost;
+    return !is_lost;
+}
+
+/* Lets time pass until a transfer that loses messages is installed. */
+static void finish_despite_losses(void)
+{
+    for (uint32_t i = 0; i < 200 && installs == 0; i++)
+        later(SNAPSHOT_REPEAT_NS);
+    expect_reached("lost messages", lost_messages, 2);
+    cr_expect(reached_all());
 }
 
 Test(snapshot, what_is_lost_is_asked_for_again)
 {
     fate = lose_some;
     want(1);
-    for (uint32_t i = 0; i < 200 && installs == 0; i++)
-        later(SNAPSHOT_REPEAT_NS);
+    finish_despite_losses();
     expect_state_of(&donors[0]);
     cr_expect_eq(last_error()[0], '\0');
 }
@@ -734,7 +747,7 @@ static void setup_stubs(void)
     }
     snapshot_receive_free(receive);
     store_fixture_deinit(&receiver);
-    store_fixture_init_at_with(&receiver, 3, LEVEL_FIRST, STORE_LIGHT);
+    store_fixture_init_cluster_with(&receiver, 3, STORE_LIGHT);
     begin_receiver();
 }
 
@@ -762,8 +775,7 @@ Test(stubs, lost_and_repeated_messages_do_no_harm)
 {
     fate = lose_or_repeat;
     want(1);
-    for (uint32_t i = 0; i < 200 && installs == 0; i++)
-        later(SNAPSHOT_REPEAT_NS);
+    finish_despite_losses();
     expect_state_of(&donors[0]);
     cr_expect_str_eq(last_error(), "");
 }
@@ -798,7 +810,7 @@ Test(stubs, an_abort_leaves_no_files)
     snapshot_receive_abort(receive, "test");
     settle();
     cr_expect(phase() == SNAPSHOT_NONE && !has_file(receiver.dir, "store.2"));
-    cr_expect_eq(store_applied(receiver.store), 1);
+    cr_expect_eq(store_applied(receiver.store), receiver.slot);
 }
 
 Test(stubs, a_stop_leaves_no_files)
@@ -903,8 +915,7 @@ Test(incremental, lost_questions_and_pieces_are_repeated)
 {
     fate = lose_some;
     want(1);
-    for (uint32_t i = 0; i < 200 && installs == 0; i++)
-        later(SNAPSHOT_REPEAT_NS);
+    finish_despite_losses();
     expect_state_of(&donors[0]);
     cr_expect_eq(last_error()[0], '\0');
 }

@@ -31,7 +31,14 @@ static void setup(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)prng_below(&prng, 256);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
+    store_fixture_init(&f);
+    store_fixture_require(&f, LEVEL_FIFTH);
+}
+
+static void restart_at(uint32_t level)
+{
+    store_fixture_deinit(&f);
+    store_fixture_init_at(&f, 1, level);
 }
 
 static void teardown(void)
@@ -116,7 +123,7 @@ static void settle(void)
 
 Test(bodies, a_store_below_level_5_has_no_local_tables)
 {
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    restart_at(LEVEL_FOURTH);
     file_of(&f, "a", 100000);
     cr_expect_not(local_exists(f.store));
     cr_expect_gt(survey_of(f.store->dbis[DB_CHUNKS]).largest, CHUNK_SIZE);
@@ -124,7 +131,6 @@ Test(bodies, a_store_below_level_5_has_no_local_tables)
 
 Test(bodies, no_value_exceeds_a_page_at_any_size)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 0);
     for (size_t edge = BODY_PIECE_SIZE; edge < CHUNK_SIZE; edge += BODY_PIECE_SIZE) {
         const size_t sizes[] = {edge - 33, edge - 32, edge - 31,  edge - 1,
@@ -146,7 +152,6 @@ Test(bodies, no_value_exceeds_a_page_at_any_size)
 
 Test(bodies, a_head_takes_no_page_of_its_own)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     store_fixture_begin(&f);
     uint64_t ino = file_of(&f, "a", 3000);
     op_write(&f, ino, 3000, data + 3000, 3000, 0);
@@ -161,7 +166,6 @@ Test(bodies, a_head_takes_no_page_of_its_own)
 
 Test(bodies, long_links_and_attributes_are_read_in_one_piece)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     char target[SYMLINK_MAX + 1] = {0};
     memset(target, 'x', SYMLINK_MAX);
     uint64_t link = made(op_symlink(&f, ROOT, "link", target)), ino = file_of(&f, "a", 0);
@@ -185,6 +189,7 @@ Test(bodies, a_large_file_fills_scattered_free_pages)
 {
     enum { FILES = 1200, SIZE = 3000 };
     char name[16];
+    restart_at(LEVEL_FIRST); /* each file takes a page of its own */
     for (int i = 0; i < FILES; i++) {
         snprintf(name, sizeof name, "%d", i);
         store_fixture_begin(&f);
@@ -193,7 +198,7 @@ Test(bodies, a_large_file_fills_scattered_free_pages)
         if (i % 100 == 0)
             store_fixture_checkpoint(&f);
     }
-    store_fixture_raise(&f, LEVEL_FIFTH);
+    store_fixture_raise(&f, test_level(LEVEL_FIFTH));
     for (int i = 0; i < FILES; i += 2) {
         snprintf(name, sizeof name, "/%d", i);
         delete (name);
@@ -209,7 +214,6 @@ Test(bodies, a_large_file_fills_scattered_free_pages)
 
 Test(bodies, a_slot_that_frees_many_pages_leaves_one_page_lists)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 12 * MIB);
     op_truncate(&f, ino, 5000);
     expect_one_page_values();
@@ -220,7 +224,6 @@ Test(bodies, a_slot_that_frees_many_pages_leaves_one_page_lists)
 
 Test(bodies, a_batch_that_overwrites_many_pages_leaves_one_page_lists)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 4 * MIB);
     size_t before = body_records();
     store_fixture_begin(&f);
@@ -239,7 +242,6 @@ Test(bodies, a_batch_that_overwrites_many_pages_leaves_one_page_lists)
 
 Test(bodies, a_small_overwrite_replaces_only_its_pieces)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", MIB);
     const uint8_t *places[2][STORE_IOV_MAX];
     for (int round = 0; round < 2; round++) {
@@ -256,14 +258,15 @@ Test(bodies, a_small_overwrite_replaces_only_its_pieces)
         cr_expect_eq(places[0][i] != places[1][i], i == 2 || i == 3, "piece %zu", i);
 }
 
-/* The source is from before level 5, or from after it. */
+/* The source is from before level 5, or from after it. Below LEVEL_EIGHTH, each shared body has a
+ * record with its reference count. From then on, the files refer to one chunk record instead. */
 static void expect_shared_copies(uint64_t from)
 {
     enum { CHUNKS = MIB / CHUNK_SIZE, PIECES = MIB / CHUNK_SIZE * (CHUNK_SIZE / BODY_PIECE_SIZE) };
     uint64_t first = file_of(&f, "first", 0), second = file_of(&f, "second", MIB / 2);
     copy(from, first, MIB);
     copy(first, second, MIB);
-    cr_expect_eq(body_records(), PIECES + CHUNKS);
+    cr_expect_eq(body_records(), PIECES + (store_level(f.store) < LEVEL_EIGHTH ? CHUNKS : 0));
     cr_expect_eq(store_fixture_attr(&f, second).blocks, MIB / 512);
     op_write(&f, first, 10, "changed", sizeof "changed", 0);
     op_truncate(&f, from, CHUNK_SIZE + 5000);
@@ -281,24 +284,26 @@ static void expect_shared_copies(uint64_t from)
 
 Test(bodies, a_copy_shares_them_until_one_file_changes)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
+    expect_shared_copies(file_of(&f, "from", MIB));
+    restart_at(LEVEL_FIFTH); /* for the reference counts of bodies */
     expect_shared_copies(file_of(&f, "from", MIB));
 }
 
 Test(bodies, a_copy_of_an_older_file_shares_them_too)
 {
+    restart_at(LEVEL_FIRST);
     uint64_t from = file_of(&f, "from", MIB);
-    store_fixture_raise(&f, LEVEL_FIFTH);
+    store_fixture_raise(&f, test_level(LEVEL_FIFTH));
     expect_shared_copies(from);
 }
 
-/* A host whose store has large pages keeps whole values at level 5. */
+/* A host whose store has large pages keeps whole values at every feature level. */
 Test(bodies, the_digest_does_not_depend_on_the_layout)
 {
-    store_fixture_init_at(&other, 1, LEVEL_FIRST);
+    store_fixture_init(&other);
+    store_fixture_require(&other, LEVEL_FIFTH);
     struct store_fixture *both[] = {&f, &other};
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
-        store_fixture_raise(both[i], LEVEL_FIFTH);
         MDB_dbi bodies = both[i]->store->local[LOCAL_BODIES];
         MDB_txn *pinned = both[i]->store->pinned;
         if (i == 1) { /* no tables, and none is created */
@@ -334,11 +339,11 @@ static int read_all(uint64_t ino)
 
 static uint64_t make_both(void)
 {
-    store_fixture_init_at(&other, 1, LEVEL_FIRST);
+    store_fixture_init(&other);
+    store_fixture_require(&other, LEVEL_FIFTH);
     struct store_fixture *both[] = {&f, &other};
     uint64_t ino = 0;
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
-        store_fixture_raise(both[i], LEVEL_FIFTH);
         ino = file_of(both[i], "a", 100000);
         op_setxattr(both[i], ino, "user.a", data + 200000, 10000, 0);
     }
@@ -478,7 +483,6 @@ static uint64_t fsck_problems(void)
 /* A sole host has no other way to get rid of the corrupt data. */
 Test(bodies, a_file_with_a_zeroed_page_can_be_overwritten_and_deleted)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 100000);
     zero_page(ino);
     cr_assert_eq(op_write(&f, ino, 0, data, CHUNK_SIZE, 0).error, 0);
@@ -491,7 +495,6 @@ Test(bodies, a_file_with_a_zeroed_page_can_be_overwritten_and_deleted)
 
 Test(bodies, fsck_finds_a_wrong_reference_count)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     copy(file_of(&f, "from", 100000), file_of(&f, "to", 0), 100000);
     cr_assert_eq(fsck_problems(), 0);
     cr_assert_eq(store_begin(f.store), 0);
@@ -511,7 +514,6 @@ static void write_store(uint64_t at, const void *bytes, size_t size)
 
 Test(bodies, a_deletion_frees_exactly_the_pages_of_the_file)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t kept = file_of(&f, "kept", 0), gone = file_of(&f, "gone", 0);
     for (size_t at = 0; at < MIB; at += CHUNK_SIZE) {
         op_write(&f, kept, at, data + at, CHUNK_SIZE, 0);
@@ -531,7 +533,6 @@ Test(bodies, a_deletion_frees_exactly_the_pages_of_the_file)
 
 Test(bodies, a_reader_and_the_checkpoint_keep_a_deleted_file)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", MIB);
     store_fixture_checkpoint(&f);
     struct store_reader *reader;
@@ -570,7 +571,6 @@ static void misdirect_piece(uint8_t index)
 
 Test(bodies, a_deletion_does_not_free_a_tree_page_that_a_corrupt_leaf_names)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     file_of(&f, "a", CHUNK_SIZE);
     misdirect_piece(4);
     uint64_t records = body_records();
@@ -626,7 +626,6 @@ static void read_at(uint64_t ino, uint64_t offset, uint64_t size)
 
 Test(bodies, a_random_read_fetches_only_its_chunk)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 16 * MIB);
     evict();
     for (uint64_t at = 15 * MIB; at > 5 * MIB; at -= MIB)
@@ -636,7 +635,6 @@ Test(bodies, a_random_read_fetches_only_its_chunk)
 
 Test(bodies, a_sequential_read_fetches_what_follows)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 16 * MIB);
     evict();
     for (uint64_t at = 0; at < 2 * MIB; at += 128 * KIB)
@@ -648,7 +646,6 @@ Test(bodies, a_sequential_read_fetches_what_follows)
 
 Test(bodies, unlinking_a_large_file_or_reaping_a_copy_reads_no_data)
 {
-    store_fixture_raise(&f, LEVEL_FIFTH);
     uint64_t ino = file_of(&f, "a", 4 * MIB);
     copy(ino, file_of(&f, "b", 0), 4 * MIB);
     evict();

@@ -15,7 +15,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
 }
 
 static void teardown(void)

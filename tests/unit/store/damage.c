@@ -25,7 +25,7 @@ static void setup(void)
 {
     memset(data, 'x', sizeof data);
     memcpy(data + 50000, WORDS, strlen(WORDS));
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     ino = made(op_create(&f, ROOT, NAME, 0644, 0));
     op_write(&f, ino, 0, data, sizeof data, 0);
     op_setxattr(&f, ino, "user.a", VALUE, strlen(VALUE), 0);
@@ -204,7 +204,7 @@ Test(damage, set_aside_leaves_a_placeholder_that_gives_nothing_and_takes_the_sam
     struct store_fixture to;
     struct membership m;
     char error[200], name[40];
-    store_fixture_init_at(&to, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&to, 3);
     store_membership(to.store, &m);
     store_reader_free(to.reader);
     store_close(to.store);

@@ -15,6 +15,8 @@
 #include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_ops.h"
@@ -73,6 +75,20 @@ static void fill_both(void)
     store_diff_build_sums(&receiver);
 }
 
+/* The successful commands of the random history. */
+static struct {
+    uint64_t creations, removals, renames, writes, attribute_changes;
+} reached;
+
+static void count_success(enum fs_op op)
+{
+    reached.creations += op == FS_CREATE || op == FS_MKDIR || op == FS_SYMLINK || op == FS_LINK;
+    reached.removals += op == FS_UNLINK || op == FS_RMDIR;
+    reached.renames += op == FS_RENAME;
+    reached.writes += op == FS_WRITE;
+    reached.attribute_changes += op == FS_SETATTR || op == FS_SETXATTR;
+}
+
 static void apply_history(struct fs_history *h, uint32_t commands)
 {
     for (uint32_t i = 0; i < commands; i++) {
@@ -80,6 +96,8 @@ static void apply_history(struct fs_history *h, uint32_t commands)
         c.data_size %= 40000;
         struct fs_outcome outcome = store_fixture_apply(&donor, &c);
         fs_history_note(h, &outcome);
+        if (outcome.error == 0)
+            count_success(c.op);
     }
 }
 
@@ -195,7 +213,7 @@ Test(diff, missing_sums_are_built_in_steps_between_changes)
 Test(diff, random_histories_end_with_equal_stores)
 {
     static struct fs_history h;
-    fs_history_init(&h, 28);
+    fs_history_init(&h, test_seed_from(28));
     fill_both();
     for (uint32_t round = 1; round <= 12; round++) {
         apply_history(&h, round * round * 2);
@@ -205,6 +223,12 @@ Test(diff, random_histories_end_with_equal_stores)
     expect_exact_sums(&receiver);
     cr_expect_eq(fsck_problems(&receiver), 0);
     expect_equal();
+    EXPECT_REACHED(creations, 40);
+    EXPECT_REACHED(removals, 3);
+    EXPECT_REACHED(renames, 5);
+    EXPECT_REACHED(writes, 40);
+    EXPECT_REACHED(attribute_changes, 35);
+    cr_expect(reached_all());
 }
 
 Test(diff, the_receiver_applies_later_slots_like_the_donor)
@@ -542,8 +566,7 @@ Test(diff, mostly_new_data_calls_for_a_full_copy)
 Test(diff, a_lower_feature_level_has_no_incremental_transfers)
 {
     store_fixture_deinit(&receiver);
-    store_fixture_init_at(&receiver, 1, LEVEL_FIRST);
-    store_fixture_raise(&receiver, LEVEL_FOURTH);
+    store_fixture_init_at(&receiver, 1, LEVEL_FOURTH);
     cr_expect_not(diff_is_possible(receiver.store));
     cr_expect_eq(store_update_sums(receiver.store), 0);
 }

@@ -49,8 +49,8 @@ static void setup(void)
 {
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)(i % 251);
-    store_fixture_init_at(&old, 3, LEVEL_FIRST);
-    store_fixture_init_at(&other, 3, LEVEL_FIRST);
+    store_fixture_init_at(&old, 3, LEVEL_FIRST); /* only old versions created large pages */
+    store_fixture_init_cluster(&other, 3);
     for (size_t i = 1; i <= 20; i++) { /* more than one batch of repage() */
         char name[16];
         (void)snprintf(name, sizeof name, "f%zu", i);
@@ -59,6 +59,7 @@ static void setup(void)
         op_setxattr(&old, ino, "user.a", data, (uint32_t)(i * 400), 0);
     }
     enlarge_pages(&old);
+    store_fixture_require(&old, test_level(LEVEL_FIRST));
 }
 
 static void teardown(void)

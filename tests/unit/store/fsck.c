@@ -26,7 +26,7 @@ static void setup(void)
     said[0] = '\0';
     memset(data, 'x', sizeof data);
     memcpy(data + 50000, WORDS, strlen(WORDS));
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     ino = made(op_create(&f, ROOT, "file", 0644, 0));
     op_write(&f, ino, 0, data, sizeof data, 0);
     op_setxattr(&f, ino, "user.a", "value", 5, 0);

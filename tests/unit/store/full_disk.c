@@ -57,7 +57,7 @@ Test(full_disk, creating_the_local_tables_reports_enospc)
 {
     store_fixture_init_at(&f, FIXTURE_HOSTS, LEVEL_FIRST);
     cr_assert_not(local_exists(f.store));
-    f.store->membership.level = LEVEL_FIFTH;
+    f.store->membership.level = test_level(LEVEL_FIFTH);
     expect_enospc_only_if_full(store_begin);
     cr_expect(local_exists(f.store));
     store_abort(f.store);

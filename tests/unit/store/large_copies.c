@@ -24,8 +24,8 @@ static struct store_fixture f;
 static void setup(void)
 {
     static const uint8_t data[CHUNK_SIZE] = {1};
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_EIGHTH);
+    store_fixture_init(&f);
+    store_fixture_require(&f, LEVEL_EIGHTH);
     uint64_t kept = made(op_create(&f, FS_ROOT_INO, "kept", 0644, 0));
     uint64_t deleted = made(op_create(&f, FS_ROOT_INO, "deleted", 0644, 0));
     store_fixture_begin(&f);

@@ -17,6 +17,7 @@
 #include "fs/store/reader.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/record.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -169,8 +170,8 @@ static void read_all(struct results *r)
 static void setup(void)
 {
     setenv("TMPDIR", "/dev/shm", 1);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, LEVEL_FIFTH);
+    store_fixture_init(&f);
+    store_fixture_require(&f, LEVEL_FIFTH);
     for (int i = 0; i < FILES; i++)
         inodes[i] = made(op_create(&f, ROOT, name_of(i), 0644, 0));
     while (store_update_sums(f.store) > 0)
@@ -256,6 +257,9 @@ static void try_flips(void)
     const char *setting = getenv("PAXFS_FLIPS");
     size_t flips = setting ? strtoul(setting, NULL, 0) : FLIPS;
     struct prng random = {1};
+    struct {
+        uint64_t flips_in_tree_pages, flips_in_value_pages; /* without those in padding */
+    } reached = {0};
     for (const struct used_page *u = used; u < used + used_count; u++) {
         for (size_t i = 0; i < (u->value_size ? 2 : flips); i++) {
             uint8_t bytes[PAGE];
@@ -267,10 +271,16 @@ static void try_flips(void)
                 at = (size_t)(n.key - bytes) - 8 + prng_below(&random, 8 + n.key_size);
             }
             bytes[at] ^= (uint8_t)(1 << prng_below(&random, 8));
-            cr_assert(try_page(u->number, bytes) || !must_be_found(u, at),
-                      "byte %zu of page %ju in tree %u", at, (uintmax_t)u->number, u->dbi);
+            const bool matters = must_be_found(u, at);
+            cr_assert(try_page(u->number, bytes) || !matters, "byte %zu of page %ju in tree %u", at,
+                      (uintmax_t)u->number, u->dbi);
+            reached.flips_in_tree_pages += matters && u->value_size == 0;
+            reached.flips_in_value_pages += matters && u->value_size != 0;
         }
     }
+    EXPECT_REACHED(flips_in_tree_pages, 60);
+    EXPECT_REACHED(flips_in_value_pages, 100);
+    cr_expect(reached_all());
 }
 
 Test(open_pages, a_flipped_bit_in_a_page_that_was_written_is_found)

@@ -13,6 +13,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/environment.h"
 #include "fs/store/lmdb/page.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -46,7 +47,7 @@ static void fill(void)
     char name[32];
     memset(data, 'x', sizeof data);
     setenv("TMPDIR", "/dev/shm", 1); /* thousands of starts, each with syncs */
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     for (int i = 0; i < FILES; i++) {
         name_of(name, i);
         uint64_t ino = made(op_create(&f, ROOT, name, 0644, 0));
@@ -116,7 +117,6 @@ static void setup(void)
     size = (size_t)s.st_size;
     file = malloc(size);
     cr_assert_eq(pread(fd, file, size, 0), s.st_size);
-    find_used();
 }
 
 static void put_back(void)
@@ -295,6 +295,7 @@ static uint64_t number_from(const char *variable, uint64_t otherwise)
 
 Test(pages, with_a_flipped_bit_are_reported_or_it_means_nothing, .timeout = 20000)
 {
+    find_used();
     bool all = getenv("PAXFS_ALL_BITS") != NULL;
     uint64_t seed = number_from("PAXFS_SEED", 1);
     struct prng random = {seed};
@@ -309,5 +310,7 @@ Test(pages, with_a_flipped_bit_are_reported_or_it_means_nothing, .timeout = 2000
     }
     fprintf(stderr, "seed %#jx: %zu bits flipped, %zu reported\n", (uintmax_t)seed, tries,
             reported);
-    cr_expect_gt(reported, tries / 10);
+    expect_reached("reported flips", reported, tries / 10 + 1);
+    expect_reached("unreported flips", tries - reported, tries / 10);
+    cr_expect(reached_all());
 }

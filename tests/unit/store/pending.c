@@ -16,10 +16,10 @@ static struct {
 static struct store_fixture fixture;
 static struct pending *pending;
 
-static void setup(void)
+static void setup_at(uint32_t level)
 {
     struct store_fixture *f = &fixture;
-    store_fixture_init_at(f, 0, LEVEL_FIRST);
+    store_fixture_init_at(f, 1, level);
     pending = pending_new();
     cr_assert_not_null(pending);
     at.x = made(op_create(f, FS_ROOT_INO, "x", 0644, 0));
@@ -30,6 +30,11 @@ static void setup(void)
     at.g = made(op_create(f, at.e, "g", 0644, 0));
     op_link(f, at.x, at.e, "link");
     pending_applied(pending, f->slot);
+}
+
+static void setup(void)
+{
+    setup_at(test_level(LEVEL_FIRST));
 }
 
 static void teardown(void)
@@ -235,9 +240,11 @@ Test(pending, each_command_is_waited_for_by_the_reads_that_it_touches_and_no_oth
  * "touch", "files" and "strays" of tests/model/claims.py. */
 Test(pending, a_claim_is_waited_for_by_all_that_looks_into_the_directory)
 {
+    teardown();
+    setup_at(LEVEL_FIRST); /* a file from this level has no parent pointer */
     uint64_t d = made(op_mkdir(&fixture, FS_ROOT_INO, "dir", 0755));
     uint64_t stray = made(op_create(&fixture, d, "stray", 0644, 0));
-    fixture.store->membership.level = LEVEL_THIRD;
+    store_fixture_raise(&fixture, test_level(LEVEL_THIRD));
     uint64_t file = made(op_create(&fixture, d, "f", 0644, 0));
     uint64_t linked = made(op_create(&fixture, d, "linked", 0644, 0));
     uint64_t sub = made(op_mkdir(&fixture, d, "sub", 0755));

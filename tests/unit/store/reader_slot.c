@@ -28,7 +28,7 @@ Test(reader_slot, is_read_again_if_commits_overtake_the_start_of_a_read)
 {
     static struct store_fixture f;
     struct store_reader *reader;
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     cr_assert_eq(store_reader_new(f.store, &reader), 0);
     expect_current_slot(&f, reader);
     made(op_create(&f, FS_ROOT_INO, "one", 0644, 0));

@@ -24,7 +24,7 @@ static void make_directory(int number)
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
     store_fixture_begin(&f);
     for (int i = 0; i < NAMES; i++)
         make_directory(2 * i);

@@ -16,7 +16,7 @@ static uint8_t data[100000], value[200000];
 
 static void make(struct store_fixture *f)
 {
-    store_fixture_init_at(f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(f, 3);
     ino = made(op_create(f, ROOT, "file", 0644, 0));
     op_write(f, ino, 0, data, sizeof data, 0);
     op_setxattr(f, ino, "user.a", VALUE, strlen(VALUE), 0);

@@ -18,11 +18,11 @@
 #include "fs/store/records/kind_key.h"
 #include "fs/store/space.h"
 #include "fs/writebehind/write_buffer.h"
+#include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_ops.h"
-#include "tests/support/tree_backup.h"
 
 enum { CHUNKS = 16, SIZE = CHUNKS * CHUNK_SIZE, FILES = 400, NAME_SIZE = 16 };
 
@@ -52,8 +52,7 @@ static void begin(uint32_t level)
     struct prng random = {.state = 1};
     for (size_t i = 0; i < SIZE; i++)
         data[i] = (uint8_t)prng_below(&random, 256);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, level);
+    store_fixture_init_at(&f, 1, level);
     store_fixture_init_blank(&other);
 }
 
@@ -129,7 +128,7 @@ Test(shared_chunks, a_copy_costs_only_its_references_from_level_8_on)
     uint64_t before = space();
     cr_assert_eq(copy(0, a, b), 0);
     cr_expect_eq(space() - before, CHUNKS * space_of_chunk(CHUNK_SIZE));
-    store_fixture_raise(&f, LEVEL_EIGHTH);
+    store_fixture_raise(&f, test_level(LEVEL_EIGHTH));
     uint64_t needed = space() + (uint64_t)CHUNKS * SPACE_FIRST_CLONE;
     op_set_capacity(&f, needed - 1);
     cr_expect_eq(copy(0, a, c), ENOSPC);
@@ -143,7 +142,7 @@ Test(shared_chunks, a_copy_costs_only_its_references_from_level_8_on)
 
 Test(shared_chunks, a_full_store_refuses_changes_only_while_the_chunk_is_shared)
 {
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     uint64_t empty = space(), a = create("a", SIZE), b = copy_as(a, "b"), c = copy_as(a, "c");
     op_set_capacity(&f, 1);
     cr_expect_eq(op_write(&f, a, 5, "x", 1, 0).error, ENOSPC);
@@ -187,7 +186,7 @@ static void read_after_buffered(const struct fs_command *change, uint64_t ino, u
 
 Test(shared_chunks, a_confirmed_write_is_applied_although_the_store_has_become_full)
 {
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     uint64_t a = create("a", SIZE), dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     uint64_t b = made(op_create(&f, dir, "b", 0644, 0));
     cr_assert(copy(0, a, b) == 0 && op_claim(&f, dir).error == 0);
@@ -206,7 +205,7 @@ Test(shared_chunks, a_confirmed_write_is_applied_although_the_store_has_become_f
 
 Test(shared_chunks, a_quota_counts_exactly_the_blocks_of_a_copy)
 {
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     uint64_t a = create("a", 8 * KIB), dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     cr_assert_eq(op_truncate(&f, a, SIZE).error, 0);
     const struct fs_command set = {
@@ -234,7 +233,7 @@ static void restore_files(uint32_t level, size_t size, uint64_t percent_used)
         remove_file(name_of(i), inos[i]);
     store_fixture_commit(&f);
     if (level < LEVEL_EIGHTH)
-        store_fixture_raise(&f, LEVEL_EIGHTH);
+        store_fixture_raise(&f, test_level(LEVEL_EIGHTH));
     uint64_t capacity = space() * 100 / percent_used;
     op_set_capacity(&f, capacity);
     (void)tree_backup_snapshot(&f, "undo");
@@ -252,8 +251,8 @@ Test(shared_chunks, small_files_are_restored_without_filling_the_store)
 {
     static const size_t sizes[] = {0, 100, 1000, 3000, 4200};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++)
-        restore_files(LEVEL_EIGHTH, sizes[i], 95);
-    restore_files(LEVEL_EIGHTH, 1000, 100);
+        restore_files(test_level(LEVEL_EIGHTH), sizes[i], 95);
+    restore_files(test_level(LEVEL_EIGHTH), 1000, 100);
 }
 
 Test(shared_chunks, snapshots_from_before_the_upgrade_are_restored)
@@ -264,7 +263,7 @@ Test(shared_chunks, snapshots_from_before_the_upgrade_are_restored)
 
 Test(shared_chunks, the_restore_reserve_leaves_room_and_is_not_for_writes)
 {
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     uint64_t ino = 0;
     for (int i = 0; i < FILES; i++)
         ino = create(name_of(i), 0);
@@ -291,7 +290,7 @@ static size_t leaves_of_chunks(void)
 Test(shared_chunks, sharing_small_chunks_frees_their_leaves)
 {
     uint64_t inos[FILES];
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     for (int i = 0; i < FILES; i++)
         inos[i] = create(name_of(i), 1200);
     size_t before = leaves_of_chunks();
@@ -306,7 +305,7 @@ Test(shared_chunks, transfers_and_repairs_keep_the_sharing)
 {
     static struct store_diff diff;
     static uint8_t value[2 * CHUNK_SIZE];
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     uint64_t a = create("a", SIZE), b = copy_as(a, "b");
     store_fixture_install(&other, &f);
     expect_stored_as_charged(&other);
@@ -341,7 +340,7 @@ Test(shared_chunks, a_chain_of_backups_restores_into_the_same_space)
     begin(LEVEL_SEVENTH);
     uint64_t a = create("a", SIZE), changed = create("changed", 1000);
     snapshots[0] = tree_backup_snapshot(&f, "0");
-    store_fixture_raise(&f, LEVEL_EIGHTH);
+    store_fixture_raise(&f, test_level(LEVEL_EIGHTH));
     uint64_t b = copy_as(a, "b"), unchanged = copy_as(changed, "unchanged");
     cr_assert_eq(op_write(&f, changed, 0, "other", 5, 0).error, 0);
     snapshots[1] = tree_backup_snapshot(&f, "1");
@@ -349,8 +348,8 @@ Test(shared_chunks, a_chain_of_backups_restores_into_the_same_space)
     uint64_t c = copy_as(b, "c");
     snapshots[2] = tree_backup_snapshot(&f, "2");
     for (int i = 0; i < 3; i++)
-        tree_backup_finish(&f, tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]),
-                           &chain[i]);
+        backup_file_of_export(
+            &f, tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]), &chain[i]);
     cr_assert_eq(tree_backup_unpack(chain, 3, &other, error), 0, "%s", error);
     cr_expect_leq(other.store->meta.space, space());
     cr_expect(has_data(&other, b, SIZE) && has_data(&other, c, SIZE));
@@ -375,7 +374,7 @@ static void expect_wrong_counter_found(MDB_val key, const char *problem)
 Test(shared_chunks, fsck_finds_wrong_counters)
 {
     uint8_t key[CHUNK_OWNER_KEY_SIZE];
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     (void)copy_as(create("a", SIZE), "b");
     uint64_t slot = tree_backup_snapshot(&f, "s").watermark.slot;
     expect_wrong_counter_found(chunk_owner_key(key, SHARED_FROM_LIVE | 1, OWNER_LIVE), "counts");

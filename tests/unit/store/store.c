@@ -15,7 +15,7 @@ static struct store_fixture f;
 
 static void setup(void)
 {
-    store_fixture_init_at(&f, 0, LEVEL_FIRST);
+    store_fixture_init(&f);
 }
 
 static void teardown(void)
@@ -29,10 +29,12 @@ Test(store, a_new_one_holds_an_empty_root)
 {
     struct fs_attr root = store_fixture_attr(&f, ROOT);
     cr_expect(root.mode == (S_IFDIR | 0755) && root.nlink == 2 && root.uid == 0);
-    cr_expect(root.mtime_ns == 0 && root.btime_ns == 0);
+    /* The root gets its times with the rise of the feature level, in the second slot. */
+    uint64_t time_ns = store_level(f.store) >= LEVEL_CONDITIONS ? store_fixture_time(2) : 0;
+    cr_expect(root.mtime_ns == time_ns && root.btime_ns == time_ns);
     cr_expect_eq(store_checkpointed(f.store), 0);
-    cr_expect_eq(store_applied(f.store), 1);
-    cr_expect_eq(store_time_ns(f.store), store_fixture_time(1));
+    cr_expect_eq(store_applied(f.store), f.slot);
+    cr_expect_eq(store_time_ns(f.store), store_fixture_time(f.slot));
 }
 
 /* A full disk would end the process there. */
@@ -53,7 +55,7 @@ Test(store, nothing_on_the_disk_is_mapped_to_be_written)
 Test(store, two_that_applied_the_same_slots_have_one_digest)
 {
     struct store_fixture g;
-    store_fixture_init_at(&g, 0, LEVEL_FIRST);
+    store_fixture_init(&g);
     cr_expect(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
     op_create(&f, ROOT, "a", 0644, 0);
     cr_expect_not(same_digest(store_fixture_digest(&f), store_fixture_digest(&g)));
@@ -84,6 +86,8 @@ Test(store, tells_the_path_of_a_directory_where_that_is_cheap)
     uint32_t entries = 100;
     uint64_t a = made(op_mkdir(&f, ROOT, "a", 0755)), b = made(op_mkdir(&f, a, "b b", 0755));
     uint64_t file = made(op_create(&f, a, "file", 0644, 0));
+    uint64_t linked = made(op_create(&f, a, "linked", 0644, 0));
+    op_link(&f, linked, b, "again");
     op_mkdir(&f, ROOT, "z", 0755);
     cr_assert_eq(store_read_begin(f.reader), 0);
     cr_expect_eq(store_path(f.reader, b, &entries, path, sizeof path), 0);
@@ -91,7 +95,12 @@ Test(store, tells_the_path_of_a_directory_where_that_is_cheap)
     cr_expect_eq(entries, 98, "as many names as it looked at");
     cr_expect_eq(store_path(f.reader, ROOT, &entries, path, sizeof path), 0);
     cr_expect_str_eq(path, "");
-    cr_expect_eq(store_path(f.reader, file, &entries, path, sizeof path), -ENOTDIR);
+    bool has_parent = store_level(f.store) >= LEVEL_THIRD;
+    cr_expect_eq(store_path(f.reader, file, &entries, path, sizeof path),
+                 has_parent ? 0 : -ENOTDIR);
+    if (has_parent)
+        cr_expect_str_eq(path, "/a/file");
+    cr_expect_eq(store_path(f.reader, linked, &entries, path, sizeof path), -ENOTDIR);
     cr_expect_eq(store_path(f.reader, 999, &entries, path, sizeof path), -ESTALE);
     cr_expect_eq(store_path(f.reader, b, &entries, small, sizeof small), -E2BIG);
     entries = 1;
@@ -359,26 +368,29 @@ static const struct fs_command rmdir_d = {
 
 Test(store, a_retried_command_applies_once_and_gets_the_same_answer)
 {
-    struct store_applied first = submit(1, 1, 1, &mkdir_d);
+    uint64_t next = f.sequence + 1;
+    struct store_applied first = submit(1, next, next, &mkdir_d);
     cr_assert(first.verdict == SESSION_NEW && first.outcome.error == 0);
-    struct store_applied again = submit(1, 1, 1, &mkdir_d);
+    struct store_applied again = submit(1, next, next, &mkdir_d);
     cr_expect_eq(again.verdict, SESSION_REPEATED);
     cr_expect_eq(again.outcome.error, 0, "no EEXIST for its own retry");
     cr_expect(same_attr(again.outcome.attr, first.outcome.attr));
     cr_expect_eq(f.change_count, 0);
-    struct store_applied second = submit(1, 2, 2, &mkdir_d);
+    struct store_applied second = submit(1, next + 1, next + 1, &mkdir_d);
     cr_expect(second.verdict == SESSION_NEW && second.outcome.error == EEXIST);
-    cr_expect_eq(submit(1, 2, 2, &rmdir_d).outcome.error, EEXIST, "errors repeat, too");
-    cr_expect_eq(submit(1, 1, 1, &mkdir_d).verdict, SESSION_SETTLED);
+    cr_expect_eq(submit(1, next + 1, next + 1, &rmdir_d).outcome.error, EEXIST,
+                 "errors repeat, too");
+    cr_expect_eq(submit(1, next, next, &mkdir_d).verdict, SESSION_SETTLED);
 }
 
 Test(store, a_retry_after_a_restart_applies_once)
 {
-    submit(1, 1, 1, &mkdir_d);
+    uint64_t next = f.sequence + 1, slot = f.slot;
+    submit(1, next, next, &mkdir_d);
     store_fixture_checkpoint(&f);
     store_fixture_reopen(&f);
-    cr_expect_eq(f.slot, 2);
-    struct store_applied again = submit(1, 1, 1, &mkdir_d);
+    cr_expect_eq(f.slot, slot + 1);
+    struct store_applied again = submit(1, next, next, &mkdir_d);
     cr_expect(again.verdict == SESSION_REPEATED && again.outcome.error == 0);
 }
 
@@ -418,8 +430,13 @@ Test(store, there_are_no_more_sessions_than_the_table_holds)
 
 Test(store, bytes_that_are_no_command_are_an_agreed_EINVAL)
 {
-    struct command command = {
-        .size = 5, .node = 1, .epoch = 1, .sequence = 1, .low = 1, .bytes = (uint8_t *)"trash"};
+    uint64_t next = f.sequence + 1;
+    struct command command = {.size = 5,
+                              .node = 1,
+                              .epoch = 1,
+                              .sequence = next,
+                              .low = next,
+                              .bytes = (uint8_t *)"trash"};
     struct store_applied applied = store_fixture_apply_bytes(&f, &command);
     cr_expect(applied.verdict == SESSION_NEW && applied.outcome.error == EINVAL);
     applied = store_fixture_apply_bytes(&f, &command);
@@ -487,7 +504,7 @@ Test(store, verify_tells_the_digest_after_its_slot_wherever_batches_end)
     cr_expect(digest.digest[0] == change.digest[0] && digest.digest[1] == change.digest[1]);
 
     struct store_fixture g;
-    store_fixture_init_at(&g, 0, LEVEL_FIRST);
+    store_fixture_init(&g);
     ino = made(op_create(&g, ROOT, "a", 0644, 0));
     op_write(&g, ino, 0, "data", 4, 0);
     store_fixture_begin(&g);

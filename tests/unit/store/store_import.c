@@ -24,8 +24,8 @@ static void setup(void)
 {
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (uint8_t)(i * 7 + i / 1000);
-    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&donor, 3);
+    store_fixture_init_cluster(&f, 3);
     made(op_create(&f, ROOT, "old", 0644, 0));
     store_fixture_checkpoint(&f);
     for (int i = 0; i < 20; i++) {
@@ -369,7 +369,7 @@ static int fail_some(const char *what, const char *path)
  * Returns what the import said. */
 static int try_step(const struct store_copy *copy)
 {
-    store_fixture_init_at(&f, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&f, 3);
     made(op_create(&f, ROOT, "old", 0644, 0));
     store_fixture_checkpoint(&f);
     struct store_digest before = store_fixture_digest(&f), after = store_fixture_digest(&donor);
@@ -519,7 +519,7 @@ Test(store_import, an_export_under_way_goes_on_while_the_state_is_replaced)
 
     /* Somebody further ahead gives the donor a state meanwhile. */
     struct store_fixture ahead;
-    store_fixture_init_at(&ahead, 3, LEVEL_FIRST);
+    store_fixture_init_cluster(&ahead, 3);
     while (ahead.slot < donor.slot + 5)
         op_chmod(&ahead, ROOT, 0700);
     store_fixture_install(&donor, &ahead);

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "fs/store/snapshot_diff/tree_diff.h"
+#include "tests/support/backup_files.h"
 #include "tests/support/store_ops.h"
-#include "tests/support/tree_backup.h"
 
 #define ROOT FS_ROOT_INO
 
@@ -42,7 +42,7 @@ static uint64_t back_up(int i)
 {
     snapshots[i] = tree_backup_snapshot(&f, (const char[]){(char)('a' + i), '\0'});
     struct tree_export *e = tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]);
-    tree_backup_finish(&f, e, &backups[i]);
+    backup_file_of_export(&f, e, &backups[i]);
     headers[i] = e->header;
     return e->changes.visited;
 }
@@ -65,6 +65,13 @@ static uint64_t create_files(uint64_t parent, int count)
     }
     store_fixture_commit(&f);
     return ino;
+}
+
+/* The layout with frames has the records twice, two labels and 4 KiB of padding. */
+static void expect_small(const struct buffer *backup)
+{
+    const size_t limit = store_level(f.store) < LEVEL_EIGHTH ? 500 : 5600;
+    cr_expect_lt(backup->size, limit, "%zu bytes", backup->size);
 }
 
 static int count_difference(void *count, const struct tree_difference *difference)
@@ -96,7 +103,7 @@ Test(tree_backup, a_change_in_a_large_directory_visits_few_records)
     write_text(last - 1000, 0, "changed");
     cr_expect_lt(diff(NULL, 1), 100);
     cr_expect_lt(back_up(SECOND), 30);
-    cr_expect_lt(backups[SECOND].size, 500);
+    expect_small(&backups[SECOND]);
 
     (void)create_files(made(op_mkdir(&f, ROOT, "later", 0755)), 5000);
     cr_expect_lt(diff(&snapshots[SECOND], 1), 100);
@@ -129,7 +136,7 @@ Test(tree_backup, a_change_in_a_large_file_sends_one_chunk)
     (void)back_up(FULL);
     write_text(file, 7777 * CHUNK_SIZE, "DATA");
     cr_expect_lt(back_up(SECOND), 4400); /* the sum is given up at its limit */
-    cr_expect_lt(backups[SECOND].size, 500);
+    expect_small(&backups[SECOND]);
     cr_expect_lt(diff(&snapshots[SECOND], 1), 30);
 }
 
@@ -226,11 +233,21 @@ static void expect_refusal(const struct buffer *chain, size_t count, const char 
 #define CHAIN(...)                                                                                 \
     (struct buffer[]){__VA_ARGS__}, sizeof((struct buffer[]){__VA_ARGS__}) / sizeof(struct buffer)
 
+/* Appends the records of the backup @i, as it was before any forgery. */
+static void get_records(int i, struct buffer *records)
+{
+    struct buffer blocks = {0};
+    tree_backup_finish(&f, tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]),
+                       &blocks);
+    tree_backup_records(&blocks, records);
+    buffer_deinit(&blocks);
+}
+
 /* Gives the backup @i the records of @from, without the last @cut bytes before TREE_END. */
 static void forge(int i, int from, size_t cut)
 {
     struct buffer records = {0};
-    tree_backup_records(&backups[from], &records);
+    get_records(from, &records);
     records.size -= cut;
     records.bytes[records.size - 1] = TREE_END;
     tree_backup_forge(&headers[i], records.bytes, records.size, &backups[i]);
@@ -261,12 +278,22 @@ Test(tree_backup, a_backup_of_another_history_is_refused)
     expect_refusal(backups, 2, "1: it is from cluster", "new full backup");
 }
 
+/* Returns the next offset to damage. The steps are long in the padding, and short at the end. */
+static size_t next_offset(const struct buffer *b, size_t offset)
+{
+    static const uint8_t padding[512];
+    const size_t left = b->size - offset;
+    if (left > sizeof padding && memcmp(b->bytes + offset, padding, sizeof padding) == 0)
+        return offset + sizeof padding;
+    return offset + (left > 40 ? 13 : 4);
+}
+
 Test(tree_backup, a_changed_byte_or_a_truncation_is_refused)
 {
     make_chain();
     struct buffer *b = &backups[SECOND];
     const size_t size = b->size;
-    for (size_t i = 0; i < size; i += i + 40 < size ? 13 : 4) {
+    for (size_t i = 0; i < size; i = next_offset(b, i)) {
         b->bytes[i] ^= 4;
         expect_refusal(backups, 2, "1: ", "; ");
         b->bytes[i] ^= 4;
@@ -320,7 +347,7 @@ Test(tree_backup, a_name_that_leaves_its_directory_is_refused)
     (void)back_up(FULL);
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         struct buffer records = {0};
-        tree_backup_records(&backups[FULL], &records);
+        get_records(FULL, &records);
         memcpy(memmem(records.bytes, records.size, "file", 4), names[i], 4);
         tree_backup_forge(&headers[FULL], records.bytes, records.size, &backups[SECOND]);
         expect_refusal(&backups[SECOND], 1, "0: the backup is faulty", "malformed");

@@ -11,15 +11,14 @@
 #include "base/level.h"
 #include "cli/offline/restore.h"
 #include "fs/store/inode.h"
-#include "fs/store/maintenance/backup.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/rebase.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/maintenance/scrub.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/versions.h"
+#include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
-#include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT        FS_ROOT_INO
@@ -43,8 +42,8 @@ static void fill(uint8_t *bytes, size_t size, const char *words)
 /* The snapshot "old" has versions of every kind; "gone" is deleted, but not swept. */
 static void make_history(struct store_fixture *s)
 {
-    store_fixture_init_at(s, 1, LEVEL_FIRST);
-    store_fixture_raise(s, LEVEL_SIXTH);
+    store_fixture_init(s);
+    store_fixture_require(s, LEVEL_SIXTH);
     dir = made(op_mkdir(s, ROOT, "dir", 0755));
     file = made(op_create(s, dir, "file", 0644, 0));
     unchanged = made(op_create(s, dir, "unchanged", 0644, 0));
@@ -358,12 +357,12 @@ Test(tree_snapshot_integrity, a_corrupt_key_does_not_make_a_snapshot_show_later_
 
 /* ---- new clusters ---- */
 
-/* The new cluster finishes the sweep and changes a file. */
-static void expect_intact_in_use(struct store_fixture *s)
+/* The only member @node of the new cluster finishes the sweep and changes a file. */
+static void expect_intact_in_use(struct store_fixture *s, uint64_t node)
 {
     s->slot = store_applied(s->store);
     expect_intact(s->reader);
-    store_fixture_session(s, 2, 1);
+    store_fixture_session(s, node, 1);
     made(op_truncate(s, unchanged, 0));
     cr_expect_eq(op_reap(s, 1000).error, 0);
     cr_expect_not(store_fixture_has_garbage(s));
@@ -377,31 +376,7 @@ Test(tree_snapshot_integrity, recovery_keeps_snapshots)
     const struct member alone = {.node = 2, .name = "solo", .address = "127.0.0.1:7600"};
     cr_assert_eq(store_rebase(f.store, &alone), 0);
     store_fixture_reopen(&f);
-    expect_intact_in_use(&f);
-}
-
-static int is_whole(void *context)
-{
-    (void)context;
-    return 0;
-}
-
-static FILE *write_backup(void)
-{
-    static const _Atomic bool never = false;
-    struct backup_patience patience = {.idle_ns = 60 * NS_PER_S, .is_cancelled = &never};
-    struct backup_header header = {.level = LEVEL_SIXTH, .cluster_id = 1, .slot = f.slot};
-    struct store_copy copy = store_copy_of(f.store);
-    FILE *body = tmpfile(), *backup = tmpfile();
-    uint64_t size;
-    cr_assert(body && backup);
-    cr_assert_eq(pwrite(fileno(body), copy.bytes, copy.size, 0), (ssize_t)copy.size);
-    cr_assert_eq(
-        backup_write(fileno(body), fileno(backup), &header, &patience, is_whole, NULL, &size), 0);
-    cr_assert_eq(lseek(fileno(backup), 0, SEEK_SET), 0);
-    store_copy_free(&copy);
-    fclose(body);
-    return backup;
+    expect_intact_in_use(&f, alone.node);
 }
 
 Test(tree_snapshot_integrity, a_full_backup_keeps_snapshots)
@@ -409,15 +384,15 @@ Test(tree_snapshot_integrity, a_full_backup_keeps_snapshots)
     struct store_fixture new = {.slot = 0};
     struct restored restored;
     char error[512];
-    FILE *backup = write_backup();
-    struct chain chain = {.files = &(struct chain_file){.fd = fileno(backup)}, .count = 1};
+    int backup = backup_file_open(&f, (struct backup_header){.cluster_id = 1, .slot = f.slot});
+    struct chain chain = {.files = &(struct chain_file){.fd = backup}, .count = 1};
     snprintf(new.dir, sizeof new.dir, "%.50s/new", f.dir);
     int rc = restore_run(&chain, new.dir, "solo", "127.0.0.1:7600", NULL, &restored, error,
                          sizeof error);
     cr_assert_eq(rc, 0, "%s", error);
-    fclose(backup);
+    close(backup);
     cr_assert_eq(store_open(new.dir, &new.store, error, sizeof error), 0, "%s", error);
     cr_assert_eq(store_reader_new(new.store, &new.reader), 0);
-    expect_intact_in_use(&new);
+    expect_intact_in_use(&new, restored.config.node_id);
     store_fixture_deinit(&new);
 }

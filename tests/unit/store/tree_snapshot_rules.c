@@ -24,8 +24,7 @@ static uint8_t data[8 * CHUNK_SIZE];
 static void setup_at(uint32_t level)
 {
     memset(data, 'x', sizeof data);
-    store_fixture_init_at(&f, 1, LEVEL_FIRST);
-    store_fixture_raise(&f, level);
+    store_fixture_init_at(&f, 1, level);
     dir = made(op_mkdir(&f, ROOT, "dir", 0755));
     file = made(op_create(&f, dir, "file", 0644, 0));
     made(op_write(&f, file, 0, data, sizeof data, 0));
@@ -33,7 +32,7 @@ static void setup_at(uint32_t level)
 
 static void setup(void)
 {
-    setup_at(LEVEL_SIXTH);
+    setup_at(test_level(LEVEL_SIXTH));
 }
 
 static void teardown(void)
@@ -114,8 +113,10 @@ Test(tree_snapshot_rules, a_snapshot_has_the_files_from_a_range_of_feature_level
     cr_assert_eq(op_ahead(&f, generation, 1, &c).error, 0);
     cr_assert_eq(op_yield(&f, generation, 2).error, 0);
     uint8_t ready[READY_SIZE] = {[0] = 1, [8] = 1}; /* node 1, in its first incarnation */
-    c = (struct fs_command){
-        .op = FS_RAISE_LEVEL, .level = LEVEL_SIXTH, .data = ready, .data_size = sizeof ready};
+    c = (struct fs_command){.op = FS_RAISE_LEVEL,
+                            .level = test_level(LEVEL_SIXTH),
+                            .data = ready,
+                            .data_size = sizeof ready};
     cr_assert_eq(store_fixture_apply(&f, &c).error, 0);
     expect_intact(take_snapshot("a"));
 }
@@ -126,6 +127,9 @@ Test(tree_snapshot_rules, a_full_store_refuses_the_changes_that_would_keep_two_c
                                    UINT32_MAX, 0x60010, UINT32_MAX, 0x40020, UINT32_MAX};
     struct fs_command c = {.op = FS_SET_ACL, .ino = file, .data = acl, .data_size = sizeof acl};
     cr_assert_eq(store_fixture_apply(&f, &c).error, 0);
+    /* A snapshot in a store that is almost full sets no restore reserve aside. Otherwise the
+     * reserve would pay for most of these changes (fs/apply/apply_reserve.c). */
+    cr_assert_eq(op_set_capacity(&f, f.store->meta.space * 100 / 96).error, 0);
     struct copy copy = take_snapshot("a");
     uint64_t space = f.store->meta.space;
     cr_assert_eq(op_set_capacity(&f, space).error, 0);
