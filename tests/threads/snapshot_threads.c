@@ -3,12 +3,12 @@
  * stands still for each install, and a thread that reads. The wire loses and repeats. For the
  * thread sanitizer above all. A fourth host is light, and also takes the state of the second. */
 #include <pthread.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <time.h>
 
 #include "base/assert.h"
@@ -205,8 +205,11 @@ static void on_whole(void *context, uint32_t level)
     struct host *h = context;
     if (++h->wholes % STALE_EVERY == 0) {
         decide(h, store_applied(hosts[0].fixture.store));
-        while (store_applied(h->fixture.store) < h->decided) /* a pause would overtake the slots */
-            sched_yield();
+        /* A pause would overtake the slots. */
+        for (int waited_ms = 0; store_applied(h->fixture.store) < h->decided; waited_ms++) {
+            ASSERT(waited_ms < 120 * 1000);
+            usleep(1000);
+        }
     }
     store_thread_pause(h->store_thread);
 }

@@ -53,7 +53,9 @@ static void *run_reader(void *context)
         ASSERT(read_number(r, s->second) == number); /* one slot, not two */
         store_read_end(r);
         /* If two commits overtake the start of a read, it can see the second before LMDB has
-         * published it (fs/store/reader.c). The next read may then still see the first. */
+         * published it (fs/store/reader.c). The next read may then still see the first. The daemon
+         * never replies from such a read, because the second commit's slots are still pending
+         * (fs/store/read/pending.h). */
         before = digest.slot <= store_applied(s->fixture.store) ? number : number - 1;
         ASSERT(store_checkpointed(s->fixture.store) <= store_applied(s->fixture.store));
         (void)store_held_back(s->fixture.store);

@@ -158,8 +158,9 @@ class Round:
     def run(self, fault_count, deck):
         members = self.c.members()
         for k in self.choices.sample(members, fault_count):
-            self.faults.append((deck.draw() if deck else self.choices.choice(FAULTS), k,
-                                self.choices.choice([n for n in members if n != k])))
+            # The further faults of a round are not from the deck, so that two hosts can have the same fault.
+            fault = deck.draw() if deck and not self.faults else self.choices.choice(FAULTS)
+            self.faults.append((fault, k, self.choices.choice([n for n in members if n != k])))
         self.faults.sort(key=lambda fault: fault[0] is not status_faults.dead_mount) # mount after the others have ended
         with contextlib.ExitStack() as stack:
             for fault, k, other in self.faults:
@@ -174,7 +175,7 @@ class Round:
 
 
 def compare(c, fault_counts, may_repeat=False):
-    """@may_repeat: a kind of fault can occur again before all others have occurred."""
+    """@may_repeat: the first fault of a round can occur again before all other kinds have occurred."""
     seed, reached = seeds.current(), collections.Counter()
     deck = None if may_repeat else seeds.Deck(random.Random("%d %s" % (seed, c.has_arbiter)), FAULTS)
     c.give_disks(DISK).up()

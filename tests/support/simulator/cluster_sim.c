@@ -10,6 +10,9 @@
 #include "base/level.h"
 #include "tests/support/simulator/cluster_internal.h"
 
+/* Consecutive histories have consecutive seeds. One in so many stays at the first feature level. */
+enum { FIRST_LEVEL_EVERY = 7 };
+
 #define TICK_NS (20 * NS_PER_MS)
 #define NEWS_NS (5 * NS_PER_S)
 
@@ -396,7 +399,8 @@ static void begin(struct cluster *c)
         ids[i] = c->nodes[i].id;
     for (uint32_t i = 0; i < c->count; i++) {
         machine_begin(&c->nodes[i].machine, ids, c->count);
-        membership_raise_level(&c->nodes[i].machine.membership, level_known());
+        if (c->options.seed % FIRST_LEVEL_EVERY != 0)
+            membership_raise_level(&c->nodes[i].machine.membership, level_known());
         machine_save(&c->nodes[i].machine, &c->nodes[i].checkpoint);
     }
     vector_push(&c->governing, ((struct governing){0, (UINT32_C(1) << c->count) - 1}));
