@@ -13,6 +13,7 @@
 #           tests                "planned TEST", "RESULT TEST" and "read TEST DOCUMENT CHECKSUM", as in
 #                                tests/cluster/support/journal.py
 #           steps                "PASSED FAILED SKIPPED COMMAND" for each finished command
+#           repeated             the tests that had failed before one of their documents changed
 #           seconds              the duration of each of its builds and runs
 #           totals, commit       its last line, and the commit, once all its commands have finished
 #
@@ -46,7 +47,7 @@ list_sources() {
 # find_journal SUITE...: set `journal` to the folder of the run for the present contents of the tree, and fill
 # `journals`. The Python tests read some documents too, but they record that one by one.
 find_journal() {
-    local sources class suite inputs programs hosts documents patterns=()
+    local sources class suite inputs programs hosts documents pages patterns=()
     "${git[@]}" rev-parse --git-dir >/dev/null || return 1
     sources=$(list_sources)
     for class in "${!classes[@]}"; do
@@ -54,14 +55,18 @@ find_journal() {
         read -r "${class?}" < <(grep -aE "${patterns[-1]}" <<<"$sources" | checksum)
     done
     journal=build/journal/$(grep -avE "${patterns[@]}" <<<"$sources" | checksum)
+    pages=$(grep -aoE "  ${classes[documents]}\$" <<<"$sources" | checksum) # their names, which the packages list
     for suite; do
         case $suite in
         unit | scenario+model | sim+crash | oldest-levels | exhaust | asan | fuzz | libfuzzer) inputs=$programs ;;
         lint | tsan) inputs=$programs.$hosts ;;
         structure) inputs=$programs.$hosts.$documents ;;
-        debian-13) inputs=$programs.$hosts.$(cat README.md docs/TUTORIAL.md | checksum) ;; # its one test follows them
+        debian-13) # it is a single test, which follows two documents
+            inputs=$programs.$hosts.$pages.$(cat README.md docs/TUTORIAL.md | checksum)
+            ;;
+        install | packaging | arm64) inputs=$hosts.$pages ;;
         mutants-*) inputs=$programs.$hosts${PAXFS_RELEASE:+.release} ;;
-        archive) inputs=$hosts${PAXFS_RELEASE:+.release} ;;
+        archive) inputs=$hosts.$pages${PAXFS_RELEASE:+.release} ;;
         *) inputs=$hosts ;;
         esac
         journals[$suite]=$journal/$suite-$inputs
@@ -94,6 +99,7 @@ forget_outdated_tests() {
     local tests
     tests=$(outdated_tests "$1")
     [ -n "$tests" ] || return 0
+    failed_tests "$1" | grep -xF -- "$tests" >>"$1/repeated" || true
     rm -f "$1/totals"
     [ ! -e "$1/steps" ] || sed -i '\| tests/cluster/run |d' "$1/steps"
     awk 'NR == FNR { outdated[$1]; next } !($2 in outdated) || $1 == "planned"' - "$1/tests" <<<"$tests" >"$1/tests.new"
@@ -159,6 +165,8 @@ print_table() {
         folder=${journals[$suite]}
         ! grep -qsE '^([0-9]+ [1-9]|(failed|timeout|error) )' "$folder/steps" "$folder/tests" ||
             echo "$suite has failures; see $folder/log"
+        [ ! -s "$folder/repeated" ] ||
+            echo "$suite has repeated these failed tests after a document changed: $(sort -u "$folder/repeated" | paste -sd ' ')"
     done
     if [ -z "$(unfinished_suites "${@:2}")" ]; then
         echo "== every suite has run on this tree, with the seed $(<"$journal/seed")"

@@ -30,7 +30,7 @@ for name in results.plan(["a.reader", "a.other"])[0]:
         documents.begin_test(results, name)
         if name == "a.reader":
             open("docs/READ.md").close()
-        results.add(name, journal.PASSED)
+        results.add(name, journal.FAILED if name == "a.reader" and os.path.exists("reader-fails") else journal.PASSED)
         with open("ran", "a") as f:
             print(name, file=f)
         sys.exit()
@@ -196,18 +196,25 @@ def check_changes():
     after = table()
     assert not unfinished() and [after[suite][0] for suite in ("unit", "cluster-rest")] == [head(), head() + "+"], after
 
-    for path, affected, other in ("tests/unit/a.c", "unit", "packaging"), ("tests/cluster/a.py", "packaging", "unit"):
+    for text, prepare in ("wrong", Path("reader-fails").touch), ("corrected", Path("reader-fails").unlink):
+        write("docs/READ.md", text)
+        prepare()
+        output = test("--all=cluster")[1]
+    assert "cluster-rest has repeated these failed tests after a document changed: a.reader\n" in output, output
+
+    for path, affected, other in (("tests/unit/a.c", "unit", "packaging"), ("tests/cluster/a.py", "packaging", "unit"),
+                                  ("docs/NEW.md", "packaging", "cluster-rest")):
         write(path, "")
         left = unfinished()
-        assert {affected, "lint"} <= left and other not in left, (path, left)
+        assert {affected, "structure"} <= left and other not in left, (path, left)
         os.unlink(path)
 
     write("fs/core.c", "changed")
-    test("--all=cluster", interrupt_at="--without quick", meanwhile=lambda: write("fs/core.c", "changed again"))
-    write("fs/core.c", "changed")
-    assert table()["cluster-rest"][1].endswith("not yet run"), "a result of a tree that changed is used"
-    test("--all=cluster")
-    assert Path("ran").read_text() == "a.reader\na.other\n", "a result of a tree that changed is used"
+    for repeated in "a.reader\na.other\n", "": # the second time, the results are those of an earlier command
+        test("--all=cluster", interrupt_at="--without quick", meanwhile=lambda: write("fs/core.c", "changed again"))
+        write("fs/core.c", "changed")
+        test("--all=cluster", interrupt_at="--without quick")
+        assert Path("ran").read_text() == repeated, "wrong results are kept after a change during a run"
 
 
 with tempfile.TemporaryDirectory() as tree:
