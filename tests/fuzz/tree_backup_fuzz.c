@@ -2,8 +2,9 @@
  * message, or give a store that passes fsck.
  *
  * If the first byte of the input is odd, the rest is the file. Otherwise the rest is the records,
- * which get a correct header and checksum. The next bit of the first byte selects the full backup:
- * 0 for LEVEL_SIXTH, and 1 for the current feature level. */
+ * which get a correct header and checksums. The next bit of the first byte selects the full backup
+ * and the layout: 0 for LEVEL_SIXTH with blocks, and 1 for the current feature level with frames.
+ */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,7 @@ static struct backups {
 
 static struct {
     uint64_t accepted[FORMATS];
+    uint64_t forged_blocks, forged_frames;
 } reached;
 
 static void apply_history(struct store_fixture *f, struct fs_history *h, int commands)
@@ -55,14 +57,10 @@ static void make_backups_at(uint32_t level, struct backups *b)
         apply_history(&f, &h, 5);
         const struct tree_snapshot t = tree_backup_snapshot(&f, (char[]){(char)('a' + i), '\0'});
         struct tree_export *e = tree_backup_begin(&f, &base, &t);
-        if (seed_is_file(i)) {
+        if (seed_is_file(i))
             backup_file_of_export(&f, e, &b->seeds[i]);
-        } else {
-            struct buffer blocks = {0};
-            tree_backup_finish(&f, e, &blocks);
-            tree_backup_records(&blocks, &b->seeds[i]);
-            buffer_deinit(&blocks);
-        }
+        else
+            tree_backup_records(&f, e, &b->seeds[i]);
         b->header = e->header;
     }
     store_fixture_deinit(&f);
@@ -87,10 +85,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     const unsigned format = bytes[0] / 2 % FORMATS;
     struct buffer *chain = formats[format].chain;
     chain[1].size = 0;
-    if (bytes[0] % 2)
+    if (bytes[0] % 2) {
         ASSERT(buffer_append(&chain[1], bytes + 1, size - 1) == 0);
-    else
+    } else {
         tree_backup_forge(&formats[format].header, bytes + 1, size - 1, &chain[1]);
+        reached.forged_frames += tree_backup_has_frames(&chain[1]);
+        reached.forged_blocks += !tree_backup_has_frames(&chain[1]);
+    }
     store_fixture_init_blank(&restored);
     int rc = tree_backup_unpack(chain, 2, &restored, error);
     ASSERT(rc == 0 || (rc == -EBADMSG && strncmp(error, "1: ", 3) == 0 && strchr(error, ';')));
@@ -117,6 +118,8 @@ static void state_minimums(void)
     fuzz_expect_inputs((uint64_t)FORMATS * UNCHANGED, 150);
     expect_reached("accepted_at_sixth_level", reached.accepted[0], UNCHANGED);
     expect_reached("accepted_at_current_level", reached.accepted[1], UNCHANGED);
+    EXPECT_REACHED(forged_blocks, 50);
+    EXPECT_REACHED(forged_frames, 50);
 }
 
 int main(int argc, char **argv)

@@ -1,11 +1,9 @@
 #include "tests/support/backup_files.h"
 
-#include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "backup/format/dump.h"
-#include "backup/format/tree_framing.h"
 #include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/level.h"
@@ -16,28 +14,32 @@ static int succeed(void *context)
     return 0;
 }
 
-static int append(void *buffer, const uint8_t *bytes, size_t size)
+int backup_file_write(struct store_fixture *f, struct backup_header h, int fd,
+                      const struct backup_patience *patience, uint64_t *size)
 {
-    return size ? buffer_append(buffer, bytes, size) : 0;
+    int rc;
+    h.level = store_level(f->store);
+    if (h.level >= LEVEL_EIGHTH) {
+        struct view view;
+        ASSERT(view_open_latest(&view, f->store) == 0);
+        rc = dump_write(&view, fd, &h, patience, size);
+        view_close(&view);
+    } else {
+        const int pages = memfd_create("pages", 0);
+        ASSERT(store_export(f->store, pages) == 0 && lseek(pages, 0, SEEK_SET) == 0);
+        rc = backup_write(pages, fd, &h, patience, succeed, NULL, size);
+        close(pages);
+    }
+    return rc;
 }
 
 int backup_file_open(struct store_fixture *f, struct backup_header h)
 {
     static const _Atomic bool never;
     const struct backup_patience patience = {.is_cancelled = &never};
-    int fd = memfd_create("backup", 0), pages = memfd_create("pages", 0);
+    const int fd = memfd_create("backup", 0);
     uint64_t size;
-    struct view view;
-    h.level = store_level(f->store);
-    if (h.level >= LEVEL_EIGHTH) {
-        ASSERT(view_open_latest(&view, f->store) == 0);
-        ASSERT(dump_write(&view, fd, &h, &patience, &size) == 0);
-        view_close(&view);
-    } else {
-        ASSERT(store_export(f->store, pages) == 0 && lseek(pages, 0, SEEK_SET) == 0);
-        ASSERT(backup_write(pages, fd, &h, &patience, succeed, NULL, &size) == 0);
-    }
-    close(pages);
+    ASSERT(backup_file_write(f, h, fd, &patience, &size) == 0);
     ASSERT(lseek(fd, 0, SEEK_CUR) == (off_t)size && lseek(fd, 0, SEEK_SET) == 0);
     return fd;
 }
@@ -47,19 +49,15 @@ void backup_file_of_store(struct store_fixture *f, struct buffer *out)
     const int fd = backup_file_open(f, (struct backup_header){.slot = f->slot});
     const size_t size = (size_t)lseek(fd, 0, SEEK_END);
     void *bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
-    ASSERT(bytes != MAP_FAILED && append(out, bytes, size) == 0);
+    ASSERT(bytes != MAP_FAILED && buffer_append(out, bytes, size) == 0);
     munmap(bytes, size);
     close(fd);
 }
 
 void backup_file_of_export(struct store_fixture *f, struct tree_export *e, struct buffer *out)
 {
-    struct framing_writer *w = calloc(1, sizeof *w);
-    ASSERT(w);
-    w->sink = (struct framing_sink){append, out};
-    for (size_t size; e->phase != EXPORT_DONE;)
-        ASSERT(tree_export_next(e, f->reader, &size) == 0 && tree_framing_write(w, e, size) == 0);
-    free(w);
+    while (e->phase != EXPORT_DONE)
+        ASSERT(tree_backup_step(f, e, out) == 0);
 }
 
 int backup_files_salvage(const struct buffer *files, size_t count, struct store_fixture *to,

@@ -9,8 +9,11 @@
 
 enum { BACKUP_FILES_MAX = 3 };
 
-/* Returns the descriptor of a backup of the whole store. It has the header @h, but the feature
- * level of the store. */
+/* Writes a backup of the whole store to @fd. It has the header @h, but the feature level of the
+ * store. Returns the result of dump_write() or backup_write(). */
+int backup_file_write(struct store_fixture *f, struct backup_header h, int fd,
+                      const struct backup_patience *patience, uint64_t *size);
+/* Returns the descriptor of a new file with such a backup. */
 int backup_file_open(struct store_fixture *f, struct backup_header h);
 
 /* Append to @out. */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/format/tree_framing.h"
 #include "backup/read/chain.h"
 #include "base/assert.h"
 #include "base/level.h"
@@ -47,40 +48,79 @@ struct tree_export *tree_backup_begin(struct store_fixture *f, const struct tree
     return &e;
 }
 
+static int append(void *buffer, const uint8_t *bytes, size_t size)
+{
+    return size ? buffer_append(buffer, bytes, size) : 0;
+}
+
+/* Clears only the state of @w, because its buffers have several megabytes. */
+static void reset_writer(struct framing_writer *w, struct buffer *out)
+{
+    memset(w, 0, offsetof(struct framing_writer, header));
+    w->copies[0].size = w->copies[1].size = 0;
+    w->sink = (struct framing_sink){append, out};
+}
+
 int tree_backup_step(struct store_fixture *f, struct tree_export *e, struct buffer *out)
 {
+    static struct framing_writer w;
     size_t size;
+    if (e->phase == EXPORT_HEADER)
+        reset_writer(&w, out);
+    ASSERT(w.sink.context == out);
     int rc = tree_export_next(e, f->reader, &size);
-    return rc || size == 0 ? rc : buffer_append(out, e->block, size);
+    return rc ? rc : tree_framing_write(&w, e, size);
 }
 
-void tree_backup_finish(struct store_fixture *f, struct tree_export *e, struct buffer *out)
+void tree_backup_records(struct store_fixture *f, struct tree_export *e, struct buffer *records)
 {
-    while (e->phase != EXPORT_DONE)
-        ASSERT(tree_backup_step(f, e, out) == 0);
+    size_t size;
+    ASSERT(e->phase == EXPORT_HEADER && tree_export_next(e, f->reader, &size) == 0);
+    while (e->phase != EXPORT_DONE) {
+        ASSERT(tree_export_next(e, f->reader, &size) == 0);
+        if (size > 0)
+            ASSERT(append(records, e->out.start, e->out.size) == 0);
+    }
 }
 
-void tree_backup_forge(const struct tree_header *h, const void *records, size_t size,
-                       struct buffer *out)
+static void forge_block(const struct tree_header *h, const void *records, size_t size,
+                        struct buffer *out)
 {
     uint8_t head[TREE_HEADER_SIZE + TREE_BLOCK_HEAD_SIZE];
     uint64_t checksum = tree_header_encode(h, head);
     struct writer w = writer_of(head + TREE_HEADER_SIZE, TREE_BLOCK_HEAD_SIZE);
     write_u32(&w, (uint32_t)size);
     write_u64(&w, tree_block_checksum(records, size, checksum));
-    out->size = 0;
-    ASSERT(buffer_append(out, head, sizeof head) == 0);
-    ASSERT(size == 0 || buffer_append(out, records, size) == 0);
+    ASSERT(append(out, head, sizeof head) == 0 && append(out, records, size) == 0);
 }
 
-void tree_backup_records(const struct buffer *backup, struct buffer *records)
+/* tree_framing_write() would assert that the records are well-formed. */
+static void forge_frames(const struct tree_header *h, const void *records, size_t size,
+                         struct buffer *out)
 {
-    struct cursor c = cursor_of(backup->bytes + TREE_HEADER_SIZE, backup->size - TREE_HEADER_SIZE);
-    while (c.left > 0) {
-        size_t size = cursor_u32(&c);
-        (void)cursor_u64(&c);
-        ASSERT(buffer_append(records, cursor_bytes(&c, size), size) == 0);
-    }
+    static struct framing_writer w;
+    uint8_t header[TREE_HEADER_SIZE];
+    const struct iovec all = {(void *)(uintptr_t)records, size};
+    (void)tree_header_encode(h, header);
+    reset_writer(&w, out);
+    ASSERT(framing_write_header(&w, header, sizeof header) == 0);
+    ASSERT(framing_write_record(&w, &all, 1, false) == 0 && framing_write_end(&w) == 0);
+}
+
+void tree_backup_forge(const struct tree_header *h, const void *records, size_t size,
+                       struct buffer *out)
+{
+    out->size = 0;
+    if (h->level >= LEVEL_EIGHTH)
+        forge_frames(h, records, size, out);
+    else
+        forge_block(h, records, size, out);
+}
+
+bool tree_backup_has_frames(const struct buffer *backup)
+{
+    return backup->size >= TREE_HEADER_SIZE + FRAMING_MARKER_SIZE &&
+           memcmp(backup->bytes + TREE_HEADER_SIZE, FRAMING_MARKER, FRAMING_MARKER_SIZE) == 0;
 }
 
 static void write_file(const char *path, const struct buffer *b)

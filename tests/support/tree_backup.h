@@ -16,16 +16,17 @@ void tree_backup_delete(struct store_fixture *f, const char *name);
 /* Returns the same exporter each time. */
 struct tree_export *tree_backup_begin(struct store_fixture *f, const struct tree_snapshot *base,
                                       const struct tree_snapshot *snapshot);
-/* Appends the next block to @out. Returns 0 or -errno. */
+/* Runs one read transaction of @e, and appends to @out what the daemon would write: frames from
+ * LEVEL_EIGHTH on, and otherwise a block. @out is the same in all steps. Returns 0 or -errno. */
 int tree_backup_step(struct store_fixture *f, struct tree_export *e, struct buffer *out);
-/* Appends all remaining blocks. */
-void tree_backup_finish(struct store_fixture *f, struct tree_export *e, struct buffer *out);
+/* Runs the whole export @e, and appends only its records. */
+void tree_backup_records(struct store_fixture *f, struct tree_export *e, struct buffer *records);
 
-/* Makes a backup of one block from any @records, with correct checksums. */
+/* Makes a backup with correct checksums, in the layout of the feature level in @h. The @records
+ * may be malformed, and go into one frame or block. */
 void tree_backup_forge(const struct tree_header *h, const void *records, size_t size,
                        struct buffer *out);
-/* Appends the records of all blocks of @backup to @records. */
-void tree_backup_records(const struct buffer *backup, struct buffer *records);
+bool tree_backup_has_frames(const struct buffer *backup);
 
 /* Unpacks a chain into the blank fixture @to. Returns 0 or -errno; @error starts with the index of
  * the file that was used last. */

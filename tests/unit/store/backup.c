@@ -6,11 +6,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "backup/format/framing.h"
 #include "backup/read/whole_backup.h"
 #include "base/limits.h"
 #include "fs/store/maintenance/backup.h"
+#include "tests/support/backup_files.h"
+#include "tests/support/store_ops.h"
 
 /* ---- fixtures ---- */
 
@@ -49,7 +53,25 @@ static int whole(void *context)
     return *(int *)context;
 }
 
-/* A file that holds the backup of @body; @rc is what who exported it says in the end. */
+static bool has_frames(void)
+{
+    return test_level(LEVEL_FIRST) >= LEVEL_EIGHTH;
+}
+
+/* Makes a store with one file of @size bytes from body_of(). Returns the inode number. */
+static uint64_t init_store(struct store_fixture *f, size_t size)
+{
+    uint8_t *body = body_of(size);
+    store_fixture_init(f);
+    const uint64_t ino = made(op_create(f, FS_ROOT_INO, "file", 0644, 0));
+    for (size_t at = 0; at < size; at += WRITE_SIZE_MAX)
+        cr_assert_eq(op_write(f, ino, at, body + at, MIN(size - at, WRITE_SIZE_MAX), 0).error, 0);
+    free(body);
+    return ino;
+}
+
+/* A file that holds the backup of @body, in the layout before LEVEL_EIGHTH.
+ * @rc is what who exported it says in the end. */
 static int write_backup(const uint8_t *body, size_t size, int rc, int *result)
 {
     int in = file_of(body, size), out = file_of("", 0);
@@ -61,8 +83,16 @@ static int write_backup(const uint8_t *body, size_t size, int rc, int *result)
     return out;
 }
 
+/* The old layout can hold any bytes, which keeps it smaller than the pages of a store. */
 static int good_backup(size_t size)
 {
+    if (has_frames()) {
+        struct store_fixture f;
+        (void)init_store(&f, size);
+        const int fd = backup_file_open(&f, header);
+        store_fixture_deinit(&f);
+        return fd;
+    }
     uint8_t *body = body_of(size);
     int rc, fd = write_backup(body, size, 0, &rc);
     cr_assert_eq(rc, 0);
@@ -96,29 +126,66 @@ static void expect_refused(int fd, const char *why)
     cr_expect(strstr(error, why), "\"%s\" does not say \"%s\"", error, why);
 }
 
+static void expect_header(const struct backup_header *h)
+{
+    cr_expect_eq(h->cluster_id, header.cluster_id);
+    cr_expect_eq(h->slot, header.slot);
+    cr_expect_eq(h->time_ns, header.time_ns);
+}
+
+static void expect_same_body(size_t size)
+{
+    uint8_t *body = body_of(size);
+    int rc, fd = write_backup(body, size, 0, &rc);
+    cr_assert_eq(rc, 0);
+    struct taken t = {.bytes = malloc(size + 1)};
+    struct backup_header h;
+    cr_assert_eq(check(fd), 0, "%s", error);
+    rc = backup_read_rest(fd, NULL, 0, &h, take, &t, error, sizeof error);
+    cr_assert_eq(rc, 0, "%s", error);
+    cr_expect_eq(t.size, size);
+    cr_expect_eq(memcmp(t.bytes, body, size), 0);
+    expect_header(&h);
+    free(t.bytes);
+    free(body);
+    close(fd);
+}
+
+static void expect_same_store(size_t size)
+{
+    struct store_fixture from, to;
+    const uint64_t ino = init_store(&from, size);
+    struct chain_file file = {.fd = backup_file_open(&from, header)};
+    struct whole_backup b = {.chain = &(struct chain){.files = &file, .count = 1}};
+    cr_assert_eq(check(file.fd), 0, "%s", error);
+    store_fixture_init_blank(&to);
+    cr_assert_eq(store_import_begin(to.store, &b.import), 0);
+    cr_assert_eq(whole_backup_read(&b, error, sizeof error), 0, "%s", error);
+    cr_assert_eq(store_import_finish(b.import, 0), 0);
+    cr_assert_eq(store_import_install(to.store, b.import, NULL, NULL), 0);
+    expect_header(&b.header);
+    cr_expect_eq(b.header.level, store_level(from.store));
+    cr_expect(same_digest(store_fixture_digest_recompute(&to), store_fixture_digest(&from)));
+
+    uint8_t *body = body_of(size), *restored = malloc(size + 1);
+    cr_expect_eq(store_fixture_read(&to, ino, restored, size + 1), size);
+    cr_expect_eq(memcmp(restored, body, size), 0);
+    free(restored);
+    free(body);
+    close(file.fd);
+    store_fixture_deinit(&to);
+    store_fixture_deinit(&from);
+}
+
 /* ---- tests ---- */
 
 Test(backup, what_is_written_is_read_again)
 {
     static const size_t sizes[] = {0, 1, 4096, 256 * KIB, 256 * KIB + 1, 700001};
-    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
-        uint8_t *body = body_of(sizes[i]);
-        int rc, fd = write_backup(body, sizes[i], 0, &rc);
-        cr_assert_eq(rc, 0);
-        struct taken t = {.bytes = malloc(sizes[i] + 1)};
-        struct backup_header h;
-        cr_assert_eq(check(fd), 0, "%s", error);
-        rc = backup_read_rest(fd, NULL, 0, &h, take, &t, error, sizeof error);
-        cr_assert_eq(rc, 0, "%s", error);
-        cr_expect_eq(t.size, sizes[i]);
-        cr_expect_eq(memcmp(t.bytes, body, sizes[i]), 0);
-        cr_expect_eq(h.cluster_id, header.cluster_id);
-        cr_expect_eq(h.slot, header.slot);
-        cr_expect_eq(h.time_ns, header.time_ns);
-        free(t.bytes);
-        free(body);
-        close(fd);
-    }
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++)
+        (has_frames() ? expect_same_store : expect_same_body)(sizes[i]);
+    if (has_frames())
+        expect_same_store(2 * FRAMING_BATCH_SIZE + 1); /* copies come between the records */
 }
 
 Test(backup, a_cut_one_is_refused_at_every_length)
@@ -157,7 +224,8 @@ Test(backup, bytes_behind_the_end_are_refused)
     int fd = good_backup(200);
     cr_assert_eq(lseek(fd, 0, SEEK_END) >= 0, 1);
     cr_assert_eq(write(fd, "x", 1), 1);
-    expect_refused(fd, "truncated");
+    /* The old layout takes the last bytes of the file for its trailer. */
+    expect_refused(fd, has_frames() ? "wrong checksum" : "truncated");
     close(fd);
 }
 
@@ -175,33 +243,55 @@ Test(backup, what_is_no_backup_is_called_so)
     close(null);
 }
 
-Test(backup, one_whose_export_failed_is_none)
+/* The store is corrupt, which the export notices after it has written the records. */
+static int failed_dump(void)
+{
+    struct store_fixture f;
+    const struct backup_patience p = patience();
+    const int fd = file_of("", 0);
+    uint8_t *body = body_of(5000);
+    uint64_t written;
+    (void)init_store(&f, 5000);
+    store_fixture_flip(&f, body + 2000, 16, 0);
+    cr_expect_eq(backup_file_write(&f, header, fd, &p, &written), -EBADMSG);
+    cr_expect_eq((off_t)written, lseek(fd, 0, SEEK_END));
+    store_fixture_deinit(&f);
+    free(body);
+    return fd;
+}
+
+static int failed_export(void)
 {
     uint8_t *body = body_of(5000);
     int rc, fd = write_backup(body, 5000, -EIO, &rc);
     cr_expect_eq(rc, -EIO);
-    expect_refused(fd, "truncated");
     free(body);
+    return fd;
+}
+
+Test(backup, one_whose_export_failed_is_none)
+{
+    int fd = has_frames() ? failed_dump() : failed_export();
+    expect_refused(fd, "truncated");
     close(fd);
 }
 
 /* Into a pipe that holds less than the body. */
 static int write_into_pipe(const struct backup_patience *p, bool is_read)
 {
-    int ends[2], rc_whole = 0;
+    int ends[2];
+    struct store_fixture f;
     signal(SIGPIPE, SIG_IGN);
     cr_assert_eq(pipe2(ends, O_CLOEXEC | O_NONBLOCK), 0);
-    uint8_t *body = body_of(MIB);
-    int in = file_of(body, MIB);
+    (void)init_store(&f, MIB);
     uint64_t written;
     if (!is_read)
         close(ends[0]);
-    int rc = backup_write(in, ends[1], &header, p, whole, &rc_whole, &written);
+    int rc = backup_file_write(&f, header, ends[1], p, &written);
     if (is_read)
         close(ends[0]);
     close(ends[1]);
-    close(in);
-    free(body);
+    store_fixture_deinit(&f);
     return rc;
 }
 

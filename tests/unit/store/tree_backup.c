@@ -236,11 +236,8 @@ static void expect_refusal(const struct buffer *chain, size_t count, const char 
 /* Appends the records of the backup @i, as it was before any forgery. */
 static void get_records(int i, struct buffer *records)
 {
-    struct buffer blocks = {0};
-    tree_backup_finish(&f, tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]),
-                       &blocks);
-    tree_backup_records(&blocks, records);
-    buffer_deinit(&blocks);
+    tree_backup_records(&f, tree_backup_begin(&f, i ? &snapshots[i - 1] : NULL, &snapshots[i]),
+                        records);
 }
 
 /* Gives the backup @i the records of @from, without the last @cut bytes before TREE_END. */
@@ -252,6 +249,20 @@ static void forge(int i, int from, size_t cut)
     records.bytes[records.size - 1] = TREE_END;
     tree_backup_forge(&headers[i], records.bytes, records.size, &backups[i]);
     buffer_deinit(&records);
+}
+
+Test(tree_backup, real_and_forged_backups_have_the_layout_of_their_level)
+{
+    const bool has_frames = store_level(f.store) >= LEVEL_EIGHTH;
+    struct store_fixture to;
+    char error[TREE_BACKUP_ERROR_SIZE];
+    make_chain();
+    forge(SECOND, SECOND, 0);
+    for (int i = 0; i < BACKUPS; i++)
+        cr_expect_eq(tree_backup_has_frames(&backups[i]), has_frames, "backup %d", i);
+    store_fixture_init_blank(&to);
+    cr_expect_eq(tree_backup_unpack(backups, BACKUPS, &to, error), 0, "%s", error);
+    store_fixture_deinit(&to);
 }
 
 Test(tree_backup, a_chain_in_the_wrong_order_is_refused)
