@@ -17,7 +17,9 @@
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
+#include "tests/support/model/fs_model_history.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
@@ -31,7 +33,10 @@ static struct fs_history h;
 static struct write_buffer *buffer;
 static struct write_buffer_reader *reader;
 static int memory;
-static uint64_t seed, now_ns, buffered_count, split_count;
+static uint64_t seed, now_ns;
+static struct {
+    uint64_t slots_at_current_level, buffered, buffered_with_mark, file_claims, snapshots;
+} reached;
 
 static void open_buffer(void)
 {
@@ -90,7 +95,6 @@ static void send(uint64_t count)
     int error = store_fixture_apply(&f, &c).error;
     cr_assert(error == 0 || (error == EAGAIN && t->ahead >= c.number),
               "changes from %" PRIu64 " on: error %d\n" REPLAY, c.number, error, seed);
-    split_count += error == EAGAIN;
 }
 
 static uint64_t unsent(void)
@@ -132,7 +136,8 @@ static bool try_write_behind(const struct fs_command *c)
     } else {
         size = fs_ahead_put(bytes, 0, sizeof bytes, now_ns, change, size);
         cr_assert_eq(write_buffer_commit(buffer, bytes, size), 0, REPLAY, seed);
-        buffered_count++;
+        reached.buffered++;
+        reached.buffered_with_mark += outcome.attr.mark != 0;
     }
     check_outcome(c, outcome, model_apply(m, HOST, now_ns, c, outcome.attr.ino));
     fs_history_note(&h, &outcome);
@@ -152,14 +157,19 @@ static void compare(uint64_t ino)
     cr_assert(is_same, "%s, %" PRIu64 " unsent\n" REPLAY, why, unsent(), seed);
 }
 
-/* Ends the generation, and begins a new one with a random set of directories. */
-static void begin_generation(void)
+static void yield(void)
 {
     const struct host_term *t = claims_find_host(f.store->claims, HOST);
     send_all();
     drop_sent();
     if (t)
         cr_assert_eq(op_yield(&f, t->number, t->ahead + 1).error, 0, REPLAY, seed);
+}
+
+/* Ends the generation, and begins a new one with a random set of directories. */
+static void begin_generation(void)
+{
+    yield();
     for (size_t i = 0; i < ARRAY_COUNT(h.dirs); i++)
         if (prng_below(&h.prng, 4))
             (void)op_claim(&f, h.dirs[i]);
@@ -170,13 +180,19 @@ static void change_snapshots(void)
 {
     const char name[] = {(char)('a' + prng_below(&h.prng, 3))};
     struct fs_command c = {.op = FS_SNAPSHOT, .name = name, .name_size = sizeof name};
-    if (store_fixture_apply(&f, &c).error != EEXIST)
+    int error = store_fixture_apply(&f, &c).error;
+    reached.snapshots += error == 0;
+    if (error != EEXIST)
         return;
     c.op = FS_SNAPSHOT_DELETE;
     cr_assert_eq(store_fixture_apply(&f, &c).error, 0, REPLAY, seed);
 }
 
-static uint64_t claim_count; /* of the inodes that changes name, which are mostly files */
+static void claim_inode(uint64_t ino)
+{
+    int error = op_claim(&f, ino).error;
+    reached.file_claims += error == 0 && S_ISREG(store_fixture_attr(&f, ino).mode);
+}
 
 static void step(void)
 {
@@ -194,7 +210,7 @@ static void step(void)
     else if (chance < 34 && store_level(f.store) >= LEVEL_SIXTH)
         change_snapshots();
     else if (chance < 200 && c.ino && store_level(f.store) >= LEVEL_FILE_CLAIMS)
-        claim_count += op_claim(&f, c.ino).error == 0;
+        claim_inode(chance % 2 ? c.ino : model_choose_file(m, &h.prng));
     if (unsent() > 0 && chance % 6 == 0)
         send(1 + prng_below(&h.prng, unsent()));
     if (c.op == FS_REAP) { /* may run at any time, and has no visible effect */
@@ -209,18 +225,25 @@ static void step(void)
     compare(h.inos[0]);
 }
 
-static void run(uint32_t level)
+static void raise_level(uint32_t level)
+{
+    uint64_t time_ns = store_fixture_time(f.slot + 1);
+    store_fixture_raise(&f, level);
+    model_raise_level(m, level, time_ns);
+}
+
+/* The cluster begins at the feature level @first. In the first half of the history, it rises
+ * through the levels up to LEVEL_SIXTH, and then to @last. */
+static void run(uint32_t first, uint32_t last)
 {
     seed = test_seed();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_at(&f, 1, LEVEL_FIRST);
     light_twin_attach(&f, seed);
-    store_fixture_raise(&f, LEVEL_SECOND); /* as in the model, the root directory gets no date */
-    store_fixture_raise(&f, level);
     m = model_new();
-    model_raise_level(m);
-    model_session(m, HOST, false);
-    fs_history_init(&h, seed);
+    model_session(m, HOST, f.epoch, true);
+    fs_history_init(&h, seed + first);
+    raise_level(first);
     if (prng_below(&h.prng, 3)) /* a low deletion limit leaves garbage of every kind */
         store_fixture_limit(&f, 1 + prng_below(&h.prng, 6));
     memory = memfd_create("ahead", MFD_CLOEXEC);
@@ -234,13 +257,29 @@ static void run(uint32_t level)
                 i % DIRS < (size_t)(name[1] - '0') ? h.dirs[i] : store_fixture_find(&f, name);
     }
     begin_generation();
-    for (int i = 0; i < STEPS; i++)
+    for (int i = 1; i <= STEPS; i++) {
+        uint64_t slot = f.slot;
+        uint32_t level = store_level(f.store);
         step();
+        reached.slots_at_current_level += level >= test_level(LEVEL_FIRST) ? f.slot - slot : 0;
+        if (level < last && i % (STEPS / 6) == 0) {
+            yield();
+            raise_level(level < LEVEL_SIXTH ? level + 1 : last);
+            begin_generation();
+        }
+    }
     compare(0);
     send_all();
     compare(0);
     cr_expect(store_fixture_is_sound(&f), REPLAY, seed);
-    cr_expect_gt(buffered_count, STEPS / 40, REPLAY, seed);
+    EXPECT_REACHED(slots_at_current_level, STEPS / 8);
+    EXPECT_REACHED(buffered, STEPS / 40 + 1);
+    EXPECT_REACHED(snapshots, 8);
+    if (last >= LEVEL_FIFTEENTH) {
+        EXPECT_REACHED(buffered_with_mark, 15);
+        EXPECT_REACHED(file_claims, 25);
+    }
+    cr_expect(reached_all(), REPLAY, seed);
     close_buffer();
     close(memory);
     light_twin_detach();
@@ -250,11 +289,10 @@ static void run(uint32_t level)
 
 Test(fs_ahead, matches_synchronous_execution)
 {
-    run(LEVEL_FOURTH + (uint32_t)(test_seed() % 3));
+    run(LEVEL_FOURTH, test_level(LEVEL_SIXTH));
 }
 
 Test(fs_ahead, matches_synchronous_execution_with_claims_of_files)
 {
-    run(LEVEL_FILE_CLAIMS);
-    cr_expect_gt(claim_count, 10, REPLAY, seed);
+    run(test_level(LEVEL_FILE_CLAIMS), test_level(LEVEL_FILE_CLAIMS));
 }

@@ -1,6 +1,8 @@
 /* Random histories, from a seed that is printed, against a store and the model; and the same slots
  * against a second store with other batches, restarts and checkpoints. PAXFS_SEED=... replays one.
- */
+ *
+ * Each test has one history of its own. It names the feature level of its variant in the suite
+ * `oldest-levels`. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -17,12 +19,22 @@
 #include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
+#include "tests/support/model/fs_model_history.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 
-enum { SLOTS = 4000, NODES = 3, RETRIES = 64, REAPS_MAX = 2000, AHEAD_MAX = 12 };
+enum { SLOTS = 5000, NODES = 3, RETRIES = 64, REAPS_MAX = 2000, AHEAD_MAX = 12 };
+enum {
+    SLOTS_MAX = 2 * SLOTS, /* of a history that lacks a rare situation */
+    RARE_MIN = 5,
+    SLOTS_PER_LEVEL = SLOTS / 32,      /* while the feature level rises */
+    REMOVAL_SLOT = SLOTS - 3 * WINDOW, /* from which on the last host is to be removed */
+};
+
+#define PAUSE_NS (1800 * NS_PER_S) /* between two slots, so that marks expire */
 
 /* A decided slot, kept so that the second store gets it, too, and again after each restart. */
 struct decided {
@@ -32,26 +44,29 @@ struct decided {
 };
 
 struct client {
-    uint64_t epoch, sequence;
+    uint64_t epoch, sequence, life;
 };
 
-static struct decided slots[SLOTS + REAPS_MAX + 1];
-static struct store_applied results[SLOTS + REAPS_MAX + 1];
+static struct decided slots[SLOTS_MAX + REAPS_MAX + 1];
+static struct store_applied results[SLOTS_MAX + REAPS_MAX + 1];
 static uint64_t deletions_max;
 static struct client clients[NODES + 1];
 static uint64_t slot_count;
 static uint8_t encoded[COMMAND_SIZE_MAX];
 static uint64_t seed;
-static uint64_t capacity;   /* as the state has it */
-static uint64_t full_count; /* commands answered ENOSPC */
-static uint32_t level;      /* of the state */
-static uint64_t refused_count, ahead_count, split_count;
+static uint64_t capacity;          /* as the state has it */
+static uint32_t level, last_level; /* of the state, now and at the end of the history */
+static bool is_host_removed;
 
-static uint64_t choose_seed(const char *test)
+static struct {
+    uint64_t slots_at_current_level, full, refused_by_claims, write_behind, member_changes;
+    uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings;
+    uint64_t shared_chunks, unshared_chunks, marks, file_claims;
+} reached;
+
+static uint64_t time_of(uint64_t slot)
 {
-    seed = test_seed();
-    fprintf(stderr, "%s seed=0x%" PRIx64 "\n", test, seed);
-    return seed;
+    return store_fixture_time(slot) + slot * PAUSE_NS;
 }
 
 #define REPLAY "replay: PAXFS_SEED=0x%" PRIx64 " model_fs_apply"
@@ -70,7 +85,7 @@ static void decide(uint64_t node, uint64_t epoch, uint64_t sequence, uint64_t lo
                    const struct fs_command *c)
 {
     struct decided *d = &slots[++slot_count];
-    ASSERT(slot_count <= SLOTS + REAPS_MAX);
+    ASSERT(slot_count <= SLOTS_MAX + REAPS_MAX);
     free(d->bytes);
     size_t size = fs_command_encode(c, encoded, sizeof encoded);
     ASSERT(size > 0);
@@ -83,18 +98,19 @@ static struct store_applied apply_last(struct store_fixture *f)
 {
     struct command command = command_of(&slots[slot_count]);
     results[slot_count] = store_fixture_apply_bytes(f, &command);
+    reached.slots_at_current_level += level >= test_level(LEVEL_FIRST);
     return results[slot_count];
 }
 
 static void open_client(struct store_fixture *f, struct model *m, uint64_t node, uint64_t life)
 {
     struct fs_command open = {.op = FS_SESSION_OPEN, .nonce = life};
-    decide(node, 0, 0, 0, &open);
+    bool is_new_life = life != clients[node].life;
+    decide(node, is_new_life ? 0 : clients[node].epoch, 0, 0, &open);
     struct store_applied applied = apply_last(f);
-    cr_assert(applied.verdict == SESSION_NEW && applied.outcome.epoch > 0);
-    bool is_anew = clients[node].epoch && applied.outcome.epoch != clients[node].epoch;
-    clients[node] = (struct client){applied.outcome.epoch, 0};
-    model_session(m, node, is_anew);
+    cr_assert(applied.verdict == SESSION_NEW && applied.outcome.epoch > clients[node].epoch);
+    clients[node] = (struct client){applied.outcome.epoch, 0, life};
+    model_session(m, node, applied.outcome.epoch, is_new_life);
 }
 
 static bool same_outcome(const struct fs_outcome *a, const struct fs_outcome *b)
@@ -115,14 +131,16 @@ static void claim(struct store_fixture *f, struct model *m, struct fs_history *h
     const struct host_term *t = claims_find_host(f->store->claims, node);
     struct fs_command c = {.op = FS_CLAIM, .ino = h->dirs[prng_below(&h->prng, 8)]};
     c.number = t ? t->number : 0;
-    struct fs_command look = {.op = FS_SETATTR, .ino = c.ino};
-    uint64_t claimer = model_claimer(m, node, &look);
+    uint64_t file = prng_below(&h->prng, 4) ? 0 : model_choose_file(m, &h->prng);
+    c.ino = file ? file : c.ino;
     uint64_t sequence = ++clients[node].sequence;
     decide(node, clients[node].epoch, sequence, sequence, &c);
     int error = apply_last(f).outcome.error;
-    cr_assert_eq(error == ERESTART, claimer == MODEL_OTHERS, REPLAY, seed);
-    if (error == 0)
-        model_claim(m, c.ino, node);
+    model_reconcile(m, exists, f);
+    int expected = model_claim(m, c.ino, node);
+    cr_assert_eq(error, expected, "slot %" PRIu64 " claim: error %d, not %d\n" REPLAY, slot_count,
+                 error, expected, seed);
+    reached.file_claims += file && error == 0;
 }
 
 /* A term ends, by its host or by another one; or it goes on, since the number is of before. */
@@ -155,7 +173,7 @@ static bool add_ahead(struct together *all, struct model *m, struct fs_history *
                       const struct host_term *t, uint64_t number, const struct fs_command *c)
 {
     static uint8_t change[COMMAND_SIZE_MAX];
-    uint64_t time_ns = store_fixture_time(slot_count + 1) - prng_below(&h->prng, 1000);
+    uint64_t time_ns = time_of(slot_count + 1) - prng_below(&h->prng, 1000);
     size_t size = fs_command_encode(c, change, sizeof change);
     uint32_t used = all->count ? all->ends[all->count - 1] : 0;
     size = fs_ahead_put(all->data, used, sizeof all->data, time_ns, change, size);
@@ -187,7 +205,6 @@ static void decide_ahead(struct store_fixture *f, const struct host_term *t,
         cr_assert(error != EAGAIN || t->ahead >= c.number, "slot %" PRIu64 "\n" REPLAY, slot_count,
                   seed);
         done = t->ahead + 1 - first;
-        split_count += error == EAGAIN;
     } while (error == EAGAIN);
     cr_assert_eq(error, all->error, "slot %" PRIu64 " ahead: error %d, model says %d\n" REPLAY,
                  slot_count, error, all->error, seed);
@@ -205,6 +222,14 @@ static struct fs_command next_ahead(struct fs_history *h, const struct fs_comman
                                .size = 1 + prng_below(&h->prng, c->offset + c->data_size)};
 }
 
+/* The write buffer checks the fences, so the store never gets a change that one of them refuses. */
+static bool may_write_behind(const struct model *m, uint64_t node, const struct fs_command *c)
+{
+    struct fs_outcome refusal;
+    return c->op != FS_LOCK && c->op != FS_COPY && model_claimer(m, node, c) == node &&
+           model_find_fence(m, node, time_of(slot_count + 1), c, &refusal) == MODEL_NO_FENCE;
+}
+
 /* @c, for which @node has claimed all that it needs, is made ahead, and perhaps others after it. */
 static void command_ahead(struct store_fixture *f, struct model *m, struct fs_history *h,
                           uint64_t node, struct fs_command c)
@@ -216,26 +241,54 @@ static void command_ahead(struct store_fixture *f, struct model *m, struct fs_hi
     all.count = all.inode_count = 0;
     bool fits = true;
     for (uint64_t tries = 1 + prng_below(&h->prng, 3 * AHEAD_MAX); tries > 0; tries--) {
-        if (model_claimer(m, node, &c) == node)
+        if (may_write_behind(m, node, &c))
             fits = add_ahead(&all, m, h, t, t->ahead + 1 + all.count, &c);
         if (!fits || all.error || all.count == AHEAD_MAX)
             break;
         c = next_ahead(h, &c);
     }
     decide_ahead(f, t, &all);
-    ahead_count += all.count - (all.error != 0);
+    reached.write_behind += all.count - (all.error != 0);
     if (all.error)
         model_end_claims(m, node);
 }
 
 /* ---- files ---- */
 
+static void check_outcome(const struct fs_command *c, const struct fs_outcome *actual,
+                          const struct fs_outcome *expected)
+{
+    cr_assert(same_outcome(actual, expected) && actual->attr.mark == expected->attr.mark,
+              "slot %" PRIu64 " %s: error %d, model says %d (ino %lu, %lu)\n" REPLAY, slot_count,
+              fs_op_name(c->op), actual->error, expected->error, actual->attr.ino,
+              expected->attr.ino, seed);
+}
+
+/* Applies @c to the model, and checks that it stays within the capacity. */
+static struct fs_outcome expect_outcome(struct model *m, uint64_t node, const struct fs_command *c,
+                                        uint64_t ino_made)
+{
+    uint64_t before = model_may_lack_space(m, c) ? model_space(m) : UINT64_MAX;
+    uint64_t references = model_reference_count(m, c->ino);
+    struct fs_outcome o = model_apply(m, node, time_of(slot_count), c, ino_made);
+    if (before != UINT64_MAX)
+        cr_assert(model_space(m) <= before || model_space(m) <= model_space_limit(m, c),
+                  "slot %" PRIu64 " exceeds the capacity\n" REPLAY, slot_count, seed);
+    reached.shared_chunks += model_reference_count(m, c->ino) > references;
+    reached.unshared_chunks += model_reference_count(m, c->ino) < references;
+    reached.marks += o.attr.mark != 0;
+    reached.ended_fences += c->op == FS_FENCE_END && !o.error;
+    reached.cut_mappings += c->op == FS_WRITE && (c->flags & FS_WRITE_MAPPED) && !o.error &&
+                            c->offset + c->data_size > o.attr.size;
+    return o;
+}
+
 /* @node's next command; the model does it, too. */
 static void command(struct store_fixture *f, struct model *m, struct fs_history *h, uint64_t node,
                     struct fs_command c)
 {
     uint64_t claimer = model_claimer(m, node, &c);
-    if (claimer == node && prng_below(&h->prng, 4)) {
+    if (may_write_behind(m, node, &c) && prng_below(&h->prng, 4)) {
         command_ahead(f, m, h, node, c);
         return;
     }
@@ -247,38 +300,82 @@ static void command(struct store_fixture *f, struct model *m, struct fs_history 
     decide(node, clients[node].epoch, sequence, low, &c);
     struct store_applied applied = apply_last(f);
     cr_assert_eq(applied.verdict, SESSION_NEW);
+    struct fs_outcome expected;
+    enum model_fence fence = model_find_fence(m, node, time_of(slot_count), &c, &expected);
+    reached.fenced[fence]++;
+    if (fence != MODEL_NO_FENCE) {
+        check_outcome(&c, &applied.outcome, &expected);
+        return;
+    }
     if (claimer == MODEL_OTHERS)
         cr_assert_neq(applied.outcome.error, 0, "slot %" PRIu64 "\n" REPLAY, slot_count, seed);
     if (claimer == MODEL_OTHERS && applied.outcome.error == ERESTART) {
-        refused_count++;
+        reached.refused_by_claims++;
         return;
     }
     bool frees = c.op == FS_REAP || c.op == FS_FORGET;
     if (!frees)
         model_reconcile(m, exists, f);
-    full_count += applied.outcome.error == ENOSPC;
-    if (!knows_space && capacity && applied.outcome.error == ENOSPC)
+    reached.full += applied.outcome.error == ENOSPC;
+    if (applied.outcome.error == ENOSPC && capacity &&
+        (!knows_space || model_may_lack_space(m, &c)))
         return;
-    if (model_is_doomed(m, c.ino))
+    if (c.op <= FS_REMOVEXATTR && model_is_doomed(m, c.ino))
         return; /* nobody asks for such a one, and how much of it is left is the store's affair */
-    struct fs_outcome expected =
-        model_apply(m, node, store_fixture_time(slot_count), &c, applied.outcome.attr.ino);
+    expected = expect_outcome(m, node, &c, applied.outcome.attr.ino);
     if (frees)
         model_reconcile(m, exists, f);
     results[slot_count] = applied; /* to the block, also when it is repeated */
     if (store_fixture_has_garbage(f) && applied.outcome.attr.blocks > expected.attr.blocks)
         applied.outcome.attr.blocks = expected.attr.blocks;
-    cr_assert(same_outcome(&applied.outcome, &expected),
-              "slot %" PRIu64 " %s: error %d, model says %d (ino %lu, %lu)\n" REPLAY, slot_count,
-              fs_op_name(c.op), applied.outcome.error, expected.error, applied.outcome.attr.ino,
-              expected.attr.ino, seed);
+    check_outcome(&c, &applied.outcome, &expected);
     fs_history_note(h, &applied.outcome);
+}
+
+static void change_as(struct store_fixture *f, struct model *m, struct fs_history *h, uint64_t node)
+{
+    struct fs_command c = fs_history_next(h);
+    model_vary_change(m, &h->prng, node, &c);
+    command(f, m, h, node, c);
+}
+
+static void lock_as(struct store_fixture *f, struct model *m, struct fs_history *h, uint64_t node)
+{
+    struct fs_command c;
+    if (model_choose_lock(m, &h->prng, &c))
+        command(f, m, h, node, c);
+}
+
+static void release_as(struct store_fixture *f, struct model *m, struct fs_history *h,
+                       uint64_t node)
+{
+    struct fs_command c;
+    if (model_choose_release(m, &h->prng, node, &c))
+        command(f, m, h, node, c);
+}
+
+static void one_copy(struct store_fixture *f, struct model *m, struct fs_history *h)
+{
+    struct fs_command c;
+    uint64_t node = 1 + prng_below(&h->prng, NODES);
+    if (!model_choose_copy(m, &h->prng, &c))
+        return;
+    if (prng_below(&h->prng, 4) == 0) { /* many files have too little data to share */
+        struct fs_command fill = {.op = FS_WRITE, .ino = c.from_ino, .offset = c.from_offset};
+        fill.data = h->data;
+        fill.data_size = CHUNK_SIZE;
+        command(f, m, h, node, fill);
+    }
+    command(f, m, h, node, c);
 }
 
 static void one_command(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
     uint64_t node = 1 + prng_below(&h->prng, NODES);
     struct fs_command c = fs_history_next(h);
+    if (model_has_fenced_service(m, node) && prng_below(&h->prng, 2))
+        release_as(f, m, h, node);
+    model_vary_change(m, &h->prng, node, &c);
     for (uint64_t claimer = 1; claimer <= NODES; claimer++)
         if (model_claimer(m, claimer, &c) == claimer && prng_below(&h->prng, 4))
             node = claimer; /* as it is mostly: who claims a directory works there */
@@ -308,22 +405,30 @@ static void one_retry(struct store_fixture *f, struct fs_history *h)
 }
 
 /* A command that no file depends on, whatever its answer. */
-static void command_apart(struct store_fixture *f, uint64_t node, const struct fs_command *c)
+static struct fs_outcome command_apart(struct store_fixture *f, uint64_t node,
+                                       const struct fs_command *c)
 {
     uint64_t sequence = ++clients[node].sequence;
     decide(node, clients[node].epoch, sequence, sequence, c);
     struct store_applied applied = apply_last(f);
     cr_assert_eq(applied.verdict, SESSION_NEW, REPLAY, seed);
     cr_assert_eq(applied.outcome.error, 0, REPLAY, seed);
+    return applied.outcome;
 }
 
-/* A change of members, mostly sensible: there are few nodes, names and secrets. */
+/* A change of members, mostly sensible: there are few nodes, names and secrets. The hosts stay,
+ * because a removed one can change nothing. */
 static void one_member_command(struct store_fixture *f, struct fs_history *h)
 {
     static const uint8_t ops[] = {FS_INVITE,  FS_INVITE, FS_JOIN,    FS_JOIN,        FS_PROMOTE,
                                   FS_PROMOTE, FS_REMOVE, FS_REPLACE, FS_SET_ADDRESS, FS_RETURN};
     struct fs_command c = {.op = ops[prng_below(&h->prng, sizeof ops)]};
     uint8_t secret[SECRET_SIZE] = {(uint8_t)prng_below(&h->prng, 8)};
+    static uint8_t last_invited;
+    if (c.op == FS_INVITE)
+        last_invited = secret[0];
+    else if (c.op == FS_JOIN && prng_below(&h->prng, 4))
+        secret[0] = last_invited;
     char name[16], address[32];
     c.node = 1 + prng_below(&h->prng, 12);
     c.name = name;
@@ -335,12 +440,27 @@ static void one_member_command(struct store_fixture *f, struct fs_history *h)
                                         1 + prng_below(&h->prng, 20));
     c.former = 1 + prng_below(&h->prng, 12); /* or `learner` */
     c.node += c.op == FS_RETURN && c.node == c.former;
+    if ((c.op == FS_REMOVE || c.op == FS_REPLACE) && c.node <= NODES)
+        c.node += NODES;
+    if (c.op == FS_JOIN || c.op == FS_RETURN)
+        c.level = level;
     if (c.op == FS_INVITE) {
         c.flags = (uint32_t)prng_below(&h->prng, 2);
-        c.good_for_ns = prng_below(&h->prng, 1000000);
+        c.good_for_ns = prng_below(&h->prng, 1000 * PAUSE_NS);
         c.replaces = prng_below(&h->prng, 2) * c.node;
     }
-    command_apart(f, 1 + prng_below(&h->prng, NODES), &c);
+    struct fs_outcome o = command_apart(f, 1 + prng_below(&h->prng, NODES), &c);
+    cr_assert_neq(o.verdict, MEMBERSHIP_OUTDATED, REPLAY, seed);
+    reached.member_changes += o.verdict == MEMBERSHIP_DONE;
+}
+
+/* Fails while an earlier change of voters is not in effect yet. */
+static void remove_host(struct store_fixture *f, struct model *m)
+{
+    struct fs_outcome o = command_apart(f, 1, &(struct fs_command){.op = FS_REMOVE, .node = NODES});
+    is_host_removed = o.verdict == MEMBERSHIP_DONE;
+    if (is_host_removed)
+        model_remove_member(m, NODES, time_of(o.from));
 }
 
 /* The capacity changes: to none, to less than is used, or to a little more. */
@@ -354,28 +474,46 @@ static void one_capacity(struct store_fixture *f, struct model *m, struct fs_his
     command_apart(f, 1 + prng_below(&h->prng, NODES), &c);
 }
 
-/* A session is ended by another node, things go on for a while, and it comes back. */
+/* A host takes locks, and its session is ended by another host, which may take them over. Then the
+ * host comes back, with or without a restart. */
 static void one_expiry(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
     uint64_t node = 1 + prng_below(&h->prng, NODES);
     uint64_t other = 1 + node % NODES;
     struct client *gone = &clients[node];
+    for (uint64_t i = prng_below(&h->prng, 4); i > 0; i--)
+        lock_as(f, m, h, node);
     struct fs_command c = {.op = FS_SESSION_EXPIRE,
                            .node = node,
-                           .epoch = gone->epoch - prng_below(&h->prng, 2),
-                           .sequence = gone->sequence - prng_below(&h->prng, 2)};
+                           .epoch = gone->epoch - (prng_below(&h->prng, 5) == 0),
+                           .sequence = gone->sequence - (prng_below(&h->prng, 5) == 0)};
     if (c.epoch == 0 || c.sequence > gone->sequence)
         return;
     bool ends = c.epoch == gone->epoch && c.sequence == gone->sequence;
     command_apart(f, other, &c);
     if (!ends)
         return;
-    model_session_end(m, node);
-    if (level >= LEVEL_FOURTH)
-        model_end_claims(m, node);
+    model_session_expire(m, node);
     for (uint64_t i = prng_below(&h->prng, 6); i > 0; i--)
-        command(f, m, h, other, fs_history_next(h));
-    open_client(f, m, node, 100 + slot_count);
+        (prng_below(&h->prng, 2) ? lock_as : change_as)(f, m, h, other);
+    open_client(f, m, node, prng_below(&h->prng, 3) ? gone->life : 100 + slot_count);
+    for (uint64_t i = prng_below(&h->prng, 8); i > 0; i--)
+        change_as(f, m, h, node);
+}
+
+/* An administrator fences a host. It tries changes until it is unfenced and has mounted again. */
+static void one_host_fence(struct store_fixture *f, struct model *m, struct fs_history *h)
+{
+    uint64_t node = 1 + prng_below(&h->prng, NODES), other = 1 + node % NODES;
+    const char name[] = {'n', '0', (char)('0' + node)};
+    struct fs_command c = {.op = FS_FENCE, .node = node, .name = name, .name_size = sizeof name};
+    command(f, m, h, other, c);
+    open_client(f, m, node, clients[node].life);
+    change_as(f, m, h, node);
+    c.op = FS_UNFENCE;
+    command(f, m, h, other, c);
+    change_as(f, m, h, node);
+    command(f, m, h, node, (struct fs_command){.op = FS_MOUNTED});
 }
 
 static void compare(struct store_fixture *f, struct model *m)
@@ -402,55 +540,102 @@ static void reap_all(struct store_fixture *f, struct model *m, struct fs_history
     cr_assert_eq(model_doomed_count(m), 0, REPLAY, seed);
 }
 
-static void raise_level(struct store_fixture *f, struct model *m)
+static void raise_level(struct store_fixture *f, struct model *m, struct fs_history *h, uint32_t to)
 {
     uint8_t ready[NODES * READY_SIZE];
     struct writer w = writer_of(ready, sizeof ready);
     for (uint64_t node = 1; node <= NODES; node++) {
+        while (claims_find_host(f->store->claims, node))
+            end_claims(f, m, h, node);
         write_u64(&w, node);
-        write_u64(&w, node); /* its life */
+        write_u64(&w, clients[node].life);
     }
-    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = level};
+    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = to};
     c.data = ready;
     c.data_size = sizeof ready;
     command_apart(f, 1, &c);
+    model_raise_level(m, to, time_of(slot_count));
     struct fs_command on = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
-    if (level >= LEVEL_THIRD)
+    if (level < LEVEL_THIRD && to >= LEVEL_THIRD)
         command_apart(f, 1, &on);
-    model_raise_level(m);
+    level = to;
 }
 
-static void run_history(struct store_fixture *f, struct model *m, struct fs_history *h)
+static void step(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
-    slot_count = capacity = full_count = refused_count = ahead_count = split_count = 0;
-    memset(clients, 0, sizeof clients);
+    uint64_t chance = prng_below(&h->prng, 200), node = 1 + prng_below(&h->prng, NODES);
+    bool is_removing = slot_count >= REMOVAL_SLOT && !is_host_removed;
+    if (chance == 0)
+        open_client(f, m, node, 100 + slot_count);
+    else if (chance < 20)
+        one_retry(f, h);
+    else if (chance < 24)
+        one_expiry(f, m, h);
+    else if (chance < 36 && is_removing)
+        remove_host(f, m);
+    else if (chance < 36 && level == last_level) /* a member without a session prevents a rise */
+        one_member_command(f, h);
+    else if (chance >= 36 && chance < 38)
+        one_capacity(f, m, h);
+    else if (chance >= 38 && chance < 58 && level >= LEVEL_THIRD)
+        (chance < 56 ? claim : end_claims)(f, m, h, node);
+    else if (chance >= 58 && chance < 64)
+        (chance < 60 ? lock_as : release_as)(f, m, h, node);
+    else if (chance == 64 && level >= LEVEL_SEVENTH && !is_host_removed)
+        one_host_fence(f, m, h);
+    else if (chance >= 65 && chance < 80 && level >= LEVEL_EIGHTH)
+        one_copy(f, m, h);
+    else
+        one_command(f, m, h);
+}
+
+static bool lacks_rare_situation(void)
+{
+    return level >= LEVEL_FIFTEENTH &&
+           (reached.fenced[MODEL_FENCED_FILE] < RARE_MIN || reached.shared_chunks < RARE_MIN);
+}
+
+static void expect_situations(void)
+{
+    EXPECT_REACHED(slots_at_current_level, SLOTS / 6);
+    EXPECT_REACHED(full, 30);
+    EXPECT_REACHED(member_changes, 4);
+    if (level >= LEVEL_THIRD) {
+        EXPECT_REACHED(refused_by_claims, 21);
+        EXPECT_REACHED(write_behind, 21);
+    }
+    if (level >= LEVEL_FIFTEENTH) {
+        EXPECT_REACHED(fenced[MODEL_FENCED_FILE], RARE_MIN);
+        EXPECT_REACHED(fenced[MODEL_FENCED_SERVICE], 12);
+        EXPECT_REACHED(fenced[MODEL_FENCED_HOST], 2);
+        EXPECT_REACHED(fenced[MODEL_REMOVED_HOST], 10);
+        EXPECT_REACHED(ended_fences, 2);
+        EXPECT_REACHED(cut_mappings, 4);
+        EXPECT_REACHED(shared_chunks, RARE_MIN);
+        EXPECT_REACHED(unshared_chunks, 3);
+        EXPECT_REACHED(marks, 30);
+        EXPECT_REACHED(file_claims, 6);
+    }
+    cr_expect(reached_all(), REPLAY, seed);
+}
+
+static void run_history(struct store_fixture *f, struct model *m, struct fs_history *h,
+                        uint32_t first_level)
+{
+    level = LEVEL_FIRST;
     /* Descending: the table in memory is then in another order than one read back from the store.
      */
     for (uint64_t node = NODES; node > 0; node--)
         open_client(f, m, node, node);
-    if (level > LEVEL_FIRST)
-        raise_level(f, m);
-    while (slot_count < SLOTS) {
-        uint64_t chance = prng_below(&h->prng, 200);
+    if (first_level > LEVEL_FIRST)
+        raise_level(f, m, h, first_level);
+    while (slot_count < (lacks_rare_situation() ? SLOTS_MAX : SLOTS)) {
         bool batch = prng_below(&h->prng, 3) > 0 && !f->in_batch;
         if (batch)
             store_fixture_begin(f);
-        if (chance == 0)
-            open_client(f, m, 1 + prng_below(&h->prng, NODES), 100 + slot_count);
-        else if (chance < 20)
-            one_retry(f, h);
-        else if (chance < 24)
-            one_expiry(f, m, h);
-        else if (chance < 36)
-            one_member_command(f, h);
-        else if (chance < 38)
-            one_capacity(f, m, h);
-        else if (level >= LEVEL_THIRD && chance < 56)
-            claim(f, m, h, 1 + prng_below(&h->prng, NODES));
-        else if (level >= LEVEL_THIRD && chance < 58)
-            end_claims(f, m, h, 1 + prng_below(&h->prng, NODES));
-        else
-            one_command(f, m, h);
+        if (level < last_level && slot_count >= level * SLOTS_PER_LEVEL)
+            raise_level(f, m, h, level + 1);
+        step(f, m, h);
         if (f->in_batch && prng_below(&h->prng, 6) == 0)
             store_fixture_commit(f);
         if (!f->in_batch && prng_below(&h->prng, 40) == 0)
@@ -459,9 +644,7 @@ static void run_history(struct store_fixture *f, struct model *m, struct fs_hist
     if (f->in_batch)
         store_fixture_commit(f);
     compare(f, m);
-    cr_expect_gt(full_count, 0, "never full\n" REPLAY, seed);
-    if (level >= LEVEL_THIRD)
-        cr_expect(refused_count > 20 && ahead_count > 20, REPLAY, seed);
+    expect_situations();
     reap_all(f, m, h);
     compare(f, m);
 }
@@ -472,6 +655,7 @@ static void init_bare(struct store_fixture *f)
     store_fixture_init_blank(f);
     store_fixture_begin_members(f, NODES);
     store_fixture_limit(f, deletions_max);
+    f->pause_ns = PAUSE_NS;
 }
 
 /* Back at the last checkpoint, or at the beginning. */
@@ -489,15 +673,20 @@ static void move_on(struct store_fixture *f)
     store_fixture_init_blank(&next);
     store_fixture_install(&next, f);
     store_fixture_limit(&next, deletions_max);
+    next.pause_ns = PAUSE_NS;
     store_fixture_deinit(f);
     *f = next;
 }
 
 static struct fs_history history;
 
-static struct store_digest run_first(uint64_t from_seed, uint32_t at_level)
+/* History @index rises from @first to @last, one feature level at a time. Once per process. */
+static struct store_digest run_first(uint64_t index, uint32_t first, uint32_t last)
 {
-    level = at_level;
+    seed = test_seed();
+    fprintf(stderr, "%s seed=0x%" PRIx64 "\n", criterion_current_test->name, seed);
+    uint64_t from_seed = seed + (index << 32);
+    last_level = last;
     static struct store_fixture f;
     fs_history_init(&history, from_seed);
     /* Files here have a dozen chunks: so few deletions leave garbage of every kind. */
@@ -506,7 +695,7 @@ static struct store_digest run_first(uint64_t from_seed, uint32_t at_level)
     init_bare(&f);
     struct model *m = model_new();
     light_twin_attach(&f, from_seed);
-    run_history(&f, m, &history);
+    run_history(&f, m, &history, first);
     light_twin_detach();
     struct store_digest digest = store_fixture_digest(&f);
     model_free(m);
@@ -514,24 +703,29 @@ static struct store_digest run_first(uint64_t from_seed, uint32_t at_level)
     return digest;
 }
 
+static void expect_model(uint64_t index, uint32_t oldest)
+{
+    run_first(index, test_level(oldest), test_level(oldest));
+}
+
 Test(fs_apply, does_what_the_model_does)
 {
-    run_first(choose_seed("does_what_the_model_does"), LEVEL_FIRST);
+    expect_model(0, LEVEL_FIRST);
 }
 
 Test(fs_apply, does_what_the_model_does_with_claims_and_changes_made_ahead)
 {
-    run_first(choose_seed("with_claims"), LEVEL_THIRD);
+    expect_model(1, LEVEL_THIRD);
 }
 
 Test(fs_apply, does_what_the_model_does_when_expiry_ends_claims)
 {
-    run_first(choose_seed("expiry_ends_claims"), LEVEL_FOURTH);
+    expect_model(2, LEVEL_FOURTH);
 }
 
 Test(fs_apply, does_what_the_model_does_with_bodies)
 {
-    run_first(choose_seed("with_bodies"), LEVEL_FIFTH);
+    expect_model(3, LEVEL_FIFTH);
 }
 
 /* The same slots with other batches, checkpoints, snapshots and power cuts (a reopen goes back to
@@ -574,20 +768,25 @@ static struct store_digest run_second(struct prng *prng)
     return digest;
 }
 
-static void expect_one_digest(uint64_t from, uint32_t at_level)
+static void expect_one_digest(uint64_t index, uint32_t first_level, uint32_t last)
 {
-    struct store_digest first = run_first(from, at_level);
-    struct prng prng = {from ^ 1};
+    struct store_digest first = run_first(index, first_level, last);
+    struct prng prng = {seed ^ 1};
     struct store_digest second = run_second(&prng);
     cr_assert_eq(memcmp(&first, &second, sizeof first), 0, REPLAY, seed);
 }
 
 Test(fs_apply, gives_one_digest_wherever_batches_end_and_restarts_fall)
 {
-    expect_one_digest(choose_seed("gives_one_digest"), LEVEL_THIRD);
+    expect_one_digest(4, test_level(LEVEL_THIRD), test_level(LEVEL_THIRD));
 }
 
 Test(fs_apply, gives_one_digest_with_bodies)
 {
-    expect_one_digest(choose_seed("one_digest_with_bodies"), LEVEL_FIFTH);
+    expect_one_digest(5, test_level(LEVEL_FIFTH), test_level(LEVEL_FIFTH));
+}
+
+Test(fs_apply, does_what_the_model_does_and_gives_one_digest_while_the_level_rises)
+{
+    expect_one_digest(6, LEVEL_FIRST, level_known());
 }

@@ -9,13 +9,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "base/level.h"
+#include "fs/mark.h"
 
 struct model_node *model_find(const struct model *m, uint64_t ino)
 {
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i] && m->nodes[i]->attr.ino == ino)
             return m->nodes[i];
     return NULL;
@@ -49,14 +52,25 @@ static struct model_node *node_add(struct model *m, uint64_t ino, uint32_t mode)
         n->attr.size = S_ISDIR(mode) ? 4096 : 0;
         n->attr.atime_ns = n->attr.mtime_ns = n->attr.ctime_ns = n->attr.btime_ns = m->now;
         m->nodes[i] = n;
+        m->node_count += i == m->node_count;
         return n;
     }
     ASSERT(!"room for another node");
     return NULL;
 }
 
+/* The chunk @index of @n is no longer a reference. */
+static void unshare_chunk(struct model_node *n, size_t index)
+{
+    if (n->shared[index] && --n->shared[index]->references == 0)
+        free(n->shared[index]);
+    n->shared[index] = NULL;
+}
+
 static void node_free(struct model_node *n)
 {
+    for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
+        unshare_chunk(n, i);
     for (size_t i = 0; i < MODEL_XATTRS_MAX; i++)
         free(n->xattrs[i].value);
     free(n->data);
@@ -65,7 +79,7 @@ static void node_free(struct model_node *n)
 
 static void node_drop(struct model *m, struct model_node *n)
 {
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i] == n)
             m->nodes[i] = NULL;
     node_free(n);
@@ -77,14 +91,18 @@ struct model *model_new(void)
     ASSERT(m != NULL);
     struct model_node *root = node_add(m, FS_ROOT_INO, S_IFDIR | 0755);
     root->up = FS_ROOT_INO;
+    m->level = LEVEL_FIRST;
+    m->locks = calloc(MODEL_LOCKS_MAX, sizeof *m->locks);
+    ASSERT(m->locks != NULL);
     return m;
 }
 
 void model_free(struct model *m)
 {
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i])
             node_free(m->nodes[i]);
+    free(m->locks);
     free(m);
 }
 
@@ -156,14 +174,27 @@ static int name_in_parent(struct model *m, struct model_node **dir, struct model
     return error;
 }
 
+static void changed(struct model *m, struct model_node *n)
+{
+    n->attr.ctime_ns = m->now;
+    model_rejoin_directory(n);
+}
+
 static void modified(struct model *m, struct model_node *n)
 {
-    n->attr.mtime_ns = n->attr.ctime_ns = m->now;
+    n->attr.mtime_ns = m->now;
+    changed(m, n);
+}
+
+/* The file @n gets a name in @dir. Below LEVEL_THIRD, files do not record their directory. */
+static void named_in(struct model *m, struct model_node *n, uint64_t dir, bool is_only_name)
+{
+    n->up = m->level >= LEVEL_THIRD && (is_only_name || n->up == dir) ? dir : 0;
 }
 
 static void lose_name(struct model *m, struct model_node *n)
 {
-    n->attr.ctime_ns = m->now;
+    changed(m, n);
     n->attr.nlink = S_ISDIR(n->attr.mode) ? 0 : n->attr.nlink - 1;
     if (n->attr.nlink)
         return;
@@ -182,6 +213,8 @@ static struct model_node *make(struct model *m, struct model_node *dir, uint32_t
         n->attr.mode |= dir->attr.mode & S_ISGID;
         n->claimer = dir->claimer;
         dir->attr.nlink++;
+    } else {
+        named_in(m, n, dir->attr.ino, true);
     }
     enter(dir, m->c->name, m->c->name_size, n->attr.ino);
     modified(m, dir);
@@ -205,13 +238,17 @@ static void put_bytes(struct model_node *n, uint64_t from, uint64_t to, const ui
         n->data = calloc(MODEL_CHUNKS_MAX, CHUNK_SIZE);
     ASSERT(n->data != NULL);
     ASSERT(to <= MODEL_CHUNKS_MAX * CHUNK_SIZE);
-    for (uint64_t at = from; at < to; at++)
-        n->data[at] = bytes ? bytes[at - from] : 0;
+    if (bytes)
+        memcpy(n->data + from, bytes, to - from);
     for (uint64_t i = 0; i < MODEL_CHUNKS_MAX; i++) {
         uint64_t start = i * CHUNK_SIZE, end = start + CHUNK_SIZE;
         uint64_t first = from > start ? from : start, last = to < end ? to : end;
         if (first >= last)
             continue;
+        if (bytes || first - start < n->stored[i])
+            unshare_chunk(n, i);
+        if (!bytes && first - start < n->stored[i])
+            memset(n->data + first, 0, last - first);
         if (bytes && last - start > n->stored[i])
             n->stored[i] = last - start;
         if (!bytes && last - start >= n->stored[i] && first - start < n->stored[i])
@@ -220,8 +257,20 @@ static void put_bytes(struct model_node *n, uint64_t from, uint64_t to, const ui
     count_blocks(n);
 }
 
-static void resize(struct model_node *n, uint64_t size)
+/* An append keeps the mark of a truncation that is valid at least as long as its own. */
+static void mark(const struct model *m, struct model_node *n, bool is_truncation)
 {
+    uint32_t hour = (uint32_t)(m->now / (3600 * NS_PER_S));
+    uint32_t last = hour + (is_truncation ? MARK_SHRUNK_HOURS : MARK_LOG_HOURS);
+    bool keeps = !is_truncation && n->attr.mark % 2 && n->attr.mark / 2 >= last;
+    if (m->level >= LEVEL_MARKS && !keeps)
+        n->attr.mark = 2 * last + is_truncation;
+}
+
+static void resize(const struct model *m, struct model_node *n, uint64_t size)
+{
+    if (size < n->attr.size)
+        mark(m, n, true);
     if (size < n->attr.size && n->data) {
         uint64_t end = MODEL_CHUNKS_MAX * CHUNK_SIZE;
         put_bytes(n, size < end ? size : end, end, NULL);
@@ -245,7 +294,7 @@ static struct model_xattr *find_xattr(struct model_node *n, const char *name, si
 
 static void drop_privileges(const struct model *m, struct model_node *n, bool with_mode)
 {
-    bool is_stranger = m->sgid_is_guarded && m->c->gid != n->attr.gid;
+    bool is_stranger = m->level >= LEVEL_SECOND && m->c->gid != n->attr.gid;
     if (with_mode)
         n->attr.mode &= ~(uint32_t)(n->attr.mode & 010 || is_stranger ? 06000 : 04000);
     struct model_xattr *x = find_xattr(n, "security.capability", 19);
@@ -286,7 +335,23 @@ static uint64_t price_of_data(const struct model_node *n)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
-        sum += price_of_chunk(n->stored[i]);
+        sum += n->shared[i] ? 194 : price_of_chunk(n->stored[i]);
+    return sum;
+}
+
+/* A shared chunk is charged once, however many references it has. */
+static uint64_t price_of_shared_chunks(const struct model *m)
+{
+    uint64_t sum = 0;
+    for (int pass = 0; pass < 2; pass++)
+        for (size_t i = 0; i < m->node_count; i++)
+            for (size_t k = 0; m->nodes[i] && m->nodes[i]->data && k < MODEL_CHUNKS_MAX; k++) {
+                struct model_shared *shared = m->nodes[i]->shared[k];
+                if (!shared)
+                    continue;
+                sum += pass == 1 && !shared->is_counted ? price_of_chunk(shared->size) : 0;
+                shared->is_counted = pass == 1;
+            }
     return sum;
 }
 
@@ -304,16 +369,49 @@ static uint64_t price_of_node(const struct model_node *n)
 
 uint64_t model_space(const struct model *m)
 {
-    uint64_t sum = 0;
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    uint64_t sum = price_of_shared_chunks(m);
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i])
             sum += price_of_node(m->nodes[i]);
     return sum;
 }
 
-void model_raise_level(struct model *m)
+/* The root directory of a new cluster has no times until its first rise. */
+void model_raise_level(struct model *m, uint32_t level, uint64_t time_ns)
 {
-    m->sgid_is_guarded = true;
+    struct fs_attr *root = &node_of(m, FS_ROOT_INO)->attr;
+    if (m->level == LEVEL_FIRST && level >= LEVEL_CONDITIONS && root->ctime_ns == 0)
+        root->atime_ns = root->mtime_ns = root->ctime_ns = root->btime_ns = time_ns;
+    m->level = level;
+}
+
+uint64_t model_reference_count(const struct model *m, uint64_t ino)
+{
+    const struct model_node *n = node_of(m, ino);
+    uint64_t count = 0;
+    for (size_t i = 0; n && i < MODEL_CHUNKS_MAX; i++)
+        count += n->shared[i] != NULL;
+    return count;
+}
+
+/* Returns the file whose data @c changes if that involves shared chunks, otherwise NULL. */
+static const struct model_node *find_sharing_target(const struct model *m,
+                                                    const struct fs_command *c)
+{
+    bool is_hole = c->op == FS_FALLOCATE && c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
+    bool changes_data =
+        c->op == FS_WRITE || is_hole || (c->op == FS_SETATTR && (c->set & FS_SET_SIZE));
+    bool shares = c->op == FS_COPY || (changes_data && model_reference_count(m, c->ino) > 0);
+    return shares ? node_of(m, c->ino) : NULL;
+}
+
+bool model_may_lack_space(const struct model *m, const struct fs_command *c)
+{
+    if (m->capacity == 0 || !find_sharing_target(m, c))
+        return false;
+    uint64_t size = c->op == FS_COPY ? c->size : c->op == FS_WRITE ? c->data_size : 0;
+    uint64_t chunks = size / CHUNK_SIZE + 2; /* a hole needs space only at its two ends */
+    return model_space(m) + chunks * price_of_chunk(CHUNK_SIZE) > m->capacity;
 }
 
 void model_set_capacity(struct model *m, uint64_t bytes)
@@ -321,11 +419,17 @@ void model_set_capacity(struct model *m, uint64_t bytes)
     m->capacity = bytes;
 }
 
+uint64_t model_space_limit(const struct model *m, const struct fs_command *c)
+{
+    bool is_mapped = c->op == FS_WRITE && (c->flags & FS_WRITE_MAPPED);
+    return m->capacity + (is_mapped && m->level >= LEVEL_MAPPING_RESERVE ? m->capacity / 64 : 0);
+}
+
 static int check_space(const struct model *m, uint64_t before, uint64_t after)
 {
-    if (m->capacity == 0 || after <= before)
+    if (m->capacity == 0 || after <= before || find_sharing_target(m, m->c))
         return 0;
-    return model_space(m) + (after - before) > m->capacity ? ENOSPC : 0;
+    return model_space(m) + (after - before) > model_space_limit(m, m->c) ? ENOSPC : 0;
 }
 
 static int check_new_node(const struct model *m, uint64_t data_size)
@@ -376,7 +480,7 @@ static int open_old(struct model *m, struct model_node *n)
     if (!S_ISREG(n->attr.mode) || !may_open(m, n))
         return ESTALE;
     if (m->c->flags & O_TRUNC) {
-        resize(n, 0);
+        resize(m, n, 0);
         modified(m, n);
         drop_privileges(m, n, m->c->uid != 0);
     }
@@ -474,8 +578,8 @@ static int do_link(struct model *m)
     if (error)
         return error;
     n->attr.nlink++;
-    n->up = n->up == dir->attr.ino ? n->up : 0;
-    n->attr.ctime_ns = m->now;
+    named_in(m, n, dir->attr.ino, false);
+    changed(m, n);
     enter(dir, m->c->name, m->c->name_size, n->attr.ino);
     modified(m, dir);
     m->out.attr = n->attr;
@@ -528,9 +632,9 @@ static bool is_within(const struct model *m, uint64_t dir, uint64_t ino)
 static void settle(struct model *m, struct model_node *n, struct model_node *from,
                    struct model_node *to)
 {
-    n->attr.ctime_ns = m->now;
     if (!S_ISDIR(n->attr.mode))
-        n->up = n->attr.nlink == 1 || n->up == to->attr.ino ? to->attr.ino : 0;
+        named_in(m, n, to->attr.ino, n->attr.nlink == 1);
+    changed(m, n);
     if (!S_ISDIR(n->attr.mode) || from == to)
         return;
     from->attr.nlink--;
@@ -620,7 +724,7 @@ static int do_setattr(struct model *m)
             return error;
         if (c->size > INT64_MAX)
             return EFBIG;
-        resize(n, c->size);
+        resize(m, n, c->size);
         n->attr.mtime_ns = m->now;
     }
     if (c->set & FS_SET_MODE)
@@ -637,7 +741,7 @@ static int do_setattr(struct model *m)
         n->attr.atime_ns = c->set & FS_SET_ATIME_NOW ? m->now : c->atime_ns;
     if (c->set & (FS_SET_MTIME | FS_SET_MTIME_NOW))
         n->attr.mtime_ns = c->set & FS_SET_MTIME_NOW ? m->now : c->mtime_ns;
-    n->attr.ctime_ns = m->now;
+    changed(m, n);
     m->out.attr = n->attr;
     return 0;
 }
@@ -650,20 +754,79 @@ static int do_write(struct model *m)
     if (error)
         return error;
     uint64_t offset = c->flags & FS_WRITE_APPEND ? n->attr.size : c->offset;
-    if (offset > INT64_MAX || offset + c->data_size > INT64_MAX)
+    uint64_t size = c->data_size;
+    if (c->flags & FS_WRITE_MAPPED) /* the writeback of a mapping does not extend the file */
+        size = MIN(size, n->attr.size - MIN(offset, n->attr.size));
+    if (offset > INT64_MAX || offset + size > INT64_MAX)
         return EFBIG;
-    error = check_write(m, n, offset, c->data_size);
+    error = check_write(m, n, offset, size);
     if (error)
         return error;
-    if (c->data_size) {
-        put_bytes(n, offset, offset + c->data_size, c->data);
-        if (offset + c->data_size > n->attr.size)
-            n->attr.size = offset + c->data_size;
+    if (size) {
+        put_bytes(n, offset, offset + size, c->data);
+        if (offset + size > n->attr.size)
+            n->attr.size = offset + size;
+        if (c->flags & FS_WRITE_APPEND)
+            mark(m, n, false);
         drop_privileges(m, n, c->flags & FS_WRITE_KILL_PRIV);
         modified(m, n);
     }
     m->out.attr = n->attr;
     m->out.offset = offset;
+    return 0;
+}
+
+/* Makes the chunk @index of @to equal to the chunk @source of @from. "A chunk of up to 138 bytes
+ * is copied", and any other one is shared (docs/internals/snapshots.md). */
+static void clone_chunk(struct model_node *from, size_t source, struct model_node *to, size_t index)
+{
+    size_t size = from->stored[source];
+    put_bytes(to, index * CHUNK_SIZE, (index + 1) * CHUNK_SIZE, NULL);
+    if (size > 0)
+        put_bytes(to, index * CHUNK_SIZE, index * CHUNK_SIZE + size,
+                  from->data + source * CHUNK_SIZE);
+    if (size <= 138)
+        return;
+    if (!from->shared[source]) {
+        from->shared[source] = malloc(sizeof(struct model_shared));
+        ASSERT(from->shared[source] != NULL);
+        *from->shared[source] = (struct model_shared){.size = size, .references = 1};
+    }
+    to->shared[index] = from->shared[source];
+    to->shared[index]->references++;
+}
+
+/* Copies @size bytes that lie within one chunk of @from. */
+static void copy_piece(struct model_node *from, uint64_t from_offset, struct model_node *to,
+                       uint64_t offset, uint64_t size)
+{
+    size_t source = from_offset / CHUNK_SIZE, index = offset / CHUNK_SIZE;
+    bool is_whole = from_offset % CHUNK_SIZE == 0 && offset % CHUNK_SIZE == 0 &&
+                    from->stored[source] <= size && to->stored[index] <= size;
+    bool is_hole = from->stored[source] <= from_offset % CHUNK_SIZE;
+    if (is_whole)
+        clone_chunk(from, source, to, index);
+    else
+        put_bytes(to, offset, offset + size, is_hole ? NULL : from->data + from_offset);
+}
+
+/* Only between two different regular files, from LEVEL_EIGHTH on. */
+static int do_copy(struct model *m)
+{
+    const struct fs_command *c = m->c;
+    struct model_node *from = node_of(m, c->from_ino), *to = node_of(m, c->ino);
+    uint64_t size = MIN(c->size, from->attr.size - MIN(c->from_offset, from->attr.size));
+    for (uint64_t done = 0, piece; done < size; done += piece) {
+        piece = MIN(size - done, CHUNK_SIZE - (c->from_offset + done) % CHUNK_SIZE);
+        copy_piece(from, c->from_offset + done, to, c->offset + done, piece);
+    }
+    if (size > 0) {
+        to->attr.size = MAX(to->attr.size, c->offset + size);
+        drop_privileges(m, to, c->flags & FS_WRITE_KILL_PRIV);
+        modified(m, to);
+    }
+    m->out.attr = to->attr;
+    m->out.offset = size;
     return 0;
 }
 
@@ -736,7 +899,7 @@ static int do_setxattr(struct model *m)
     x->size = c->data_size;
     if (x->size)
         memcpy(x->value, c->data, x->size);
-    n->attr.ctime_ns = m->now;
+    changed(m, n);
     m->out.attr = n->attr;
     return 0;
 }
@@ -753,7 +916,7 @@ static int do_removexattr(struct model *m)
     if (!x)
         return ENODATA;
     remove_xattr(x);
-    n->attr.ctime_ns = m->now;
+    changed(m, n);
     m->out.attr = n->attr;
     return 0;
 }
@@ -772,7 +935,7 @@ static bool is_doomed(const struct model_node *n)
 
 void model_reconcile(struct model *m, bool (*exists)(void *context, uint64_t ino), void *context)
 {
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (is_doomed(m->nodes[i]) && !exists(context, m->nodes[i]->attr.ino))
             node_drop(m, m->nodes[i]);
 }
@@ -790,7 +953,7 @@ bool model_is_doomed(const struct model *m, uint64_t ino)
 uint64_t model_doomed_count(const struct model *m)
 {
     uint64_t count = 0;
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         count += is_doomed(m->nodes[i]);
     return count;
 }
@@ -807,20 +970,13 @@ static int do_forget(struct model *m)
     return 0;
 }
 
-void model_session_end(struct model *m, uint64_t node)
+void model_release_orphans(struct model *m, uint64_t node)
 {
     ASSERT(node < 64);
     m->open_sessions &= ~(1ull << node);
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i])
             release(m->nodes[i], node);
-}
-
-void model_session(struct model *m, uint64_t node, bool is_anew)
-{
-    if (is_anew)
-        model_session_end(m, node);
-    m->open_sessions |= 1ull << node;
 }
 
 static int dispatch(struct model *m)
@@ -854,6 +1010,16 @@ static int dispatch(struct model *m)
         return do_removexattr(m);
     case FS_FORGET:
         return do_forget(m);
+    case FS_COPY:
+        return do_copy(m);
+    case FS_LOCK:
+    case FS_UNLOCK:
+    case FS_LOCK_DROP:
+    case FS_FENCE:
+    case FS_UNFENCE:
+    case FS_FENCE_END:
+    case FS_MOUNTED:
+        return model_apply_lock_or_fence(m);
     case FS_REAP:
     case FS_VERIFY:
         return 0;
@@ -868,10 +1034,7 @@ static int dispatch(struct model *m)
     case FS_RETURN:
     case FS_SESSION_EXPIRE:
     case FS_SET_CAPACITY:
-    case FS_LOCK: /* tests/unit/apply/apply_lock.c */
-    case FS_UNLOCK:
-    case FS_LOCK_LEAVE:
-    case FS_LOCK_DROP:
+    case FS_LOCK_LEAVE: /* tests/unit/apply/apply_lock.c */
     case FS_LOCK_CANCEL:
     case FS_LOCK_BREAK:
     case FS_LOCK_STANDS:
@@ -897,10 +1060,6 @@ static int dispatch(struct model *m)
     case FS_QUOTA_BAR:
     case FS_QUOTA_UNBAR:
     case FS_CLOSE:
-    case FS_FENCE: /* tests/unit/apply/apply_fence.c */
-    case FS_UNFENCE:
-    case FS_FENCE_END:
-    case FS_MOUNTED:
     case FS_SET_LOCK_TIMEOUT:
     case FS_SET_STALE_ACCESS:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
@@ -910,7 +1069,6 @@ static int dispatch(struct model *m)
     case FS_END:
     case FS_SET_ACL: /* no history has these */
     case FS_TMPFILE:
-    case FS_COPY:
     case FS_READ:
     case FS_SESSION_OPEN:
         break;

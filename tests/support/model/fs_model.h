@@ -11,10 +11,6 @@ struct model;
 struct model *model_new(void);
 void model_free(struct model *m);
 
-/* A session of @node is opened; @is_anew: its former one ended. */
-void model_session(struct model *m, uint64_t node, bool is_anew);
-/* That of @node ended; it has none until it opens one. */
-void model_session_end(struct model *m, uint64_t node);
 /* Do @c as @node at @time_ns. @ino_made: the number that a new object gets: the choice is the
  * store's, if only it is new. */
 struct fs_outcome model_apply(struct model *m, uint64_t node, uint64_t time_ns,
@@ -23,12 +19,34 @@ struct fs_outcome model_apply(struct model *m, uint64_t node, uint64_t time_ns,
 /* The inode @ino exists. */
 bool model_has(const struct model *m, uint64_t ino);
 
-/* The state is of the third level. */
-void model_raise_level(struct model *m);
+/* The cluster rises to @level in the slot of @time_ns. */
+void model_raise_level(struct model *m, uint32_t level, uint64_t time_ns);
+
+/* ---- sessions, locks and fences: fs_model_locks.c ---- */
+
+/* @node opens its session for @epoch: after a restart if @is_new_life, or else after an expiry. */
+void model_session(struct model *m, uint64_t node, uint64_t epoch, bool is_new_life);
+void model_session_expire(struct model *m, uint64_t node);
+/* The voter @node, whose session is open, is removed. It has left in the slot of @leaves_ns. */
+void model_remove_member(struct model *m, uint64_t node, uint64_t leaves_ns);
+
+enum model_fence {
+    MODEL_NO_FENCE,
+    MODEL_FENCED_FILE,
+    MODEL_FENCED_SERVICE,
+    MODEL_FENCED_HOST,
+    MODEL_REMOVED_HOST,
+    MODEL_FENCES,
+};
+/* Returns the widest fence that refuses the command @c of @node, and sets its outcome @refusal.
+ * model_apply() does not check this. */
+enum model_fence model_find_fence(const struct model *m, uint64_t node, uint64_t time_ns,
+                                  const struct fs_command *c, struct fs_outcome *refusal);
 
 /* ---- claims: fs_model_claims.c ---- */
 
-void model_claim(struct model *m, uint64_t dir, uint64_t node);
+/* Returns the error of FS_CLAIM. */
+int model_claim(struct model *m, uint64_t ino, uint64_t node);
 /* Nothing is @node's any more. */
 void model_end_claims(struct model *m, uint64_t node);
 /* Who has claimed what @c, of @node, needs: nobody (0), @node alone, or others, too (MODEL_OTHERS).
@@ -40,6 +58,14 @@ uint64_t model_claimer(const struct model *m, uint64_t node, const struct fs_com
 void model_set_capacity(struct model *m, uint64_t bytes);
 /* What is in use, garbage left out. */
 uint64_t model_space(const struct model *m);
+/* The space up to which @c may grow the state, if there is a capacity. */
+uint64_t model_space_limit(const struct model *m, const struct fs_command *c);
+/* The store checks an upper bound of the growth of a copy, and of a change of shared chunks.
+ * Returns true if @c is such a command, and a new chunk in each place that it touches may not fit.
+ * model_apply() never refuses these commands. */
+bool model_may_lack_space(const struct model *m, const struct fs_command *c);
+/* The number of references to shared chunks in the file @ino. */
+uint64_t model_reference_count(const struct model *m, uint64_t ino);
 
 /* What nobody holds any more is freed when the store gets to it: forget what @exists denies. */
 void model_reconcile(struct model *m, bool (*exists)(void *context, uint64_t ino), void *context);

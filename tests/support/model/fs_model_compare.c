@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
+#include "fs/store/read/lock_query.h"
 #include "tests/support/model/fs_model_state.h"
 #include "tests/support/store_ops.h"
 
@@ -36,6 +38,16 @@ static uint64_t skip_hole(struct comparison *c, const struct model_node *n, uint
     return data == -ENXIO ? n->attr.size - 1 : data < 0 ? offset : (uint64_t)data;
 }
 
+static bool has_bytes(const struct model_node *n, uint64_t offset, const uint8_t *bytes,
+                      size_t size)
+{
+    static const uint8_t zeros[WRITE_SIZE_MAX];
+    uint64_t end = n->data ? MODEL_CHUNKS_MAX * CHUNK_SIZE : 0;
+    size_t held = offset < end ? MIN(size, end - offset) : 0;
+    return (held == 0 || memcmp(bytes, n->data + offset, held) == 0) &&
+           memcmp(bytes + held, zeros, size - held) == 0;
+}
+
 static bool compare_data(struct comparison *c, const struct model_node *n)
 {
     uint64_t done = 0;
@@ -46,13 +58,9 @@ static bool compare_data(struct comparison *c, const struct model_node *n)
         int64_t got = store_read(c->r, n->attr.ino, done, WRITE_SIZE_MAX, iov, &count, NULL);
         if (got <= 0)
             return differs(c, "ino %lu: read at %lu: %ld", n->attr.ino, done, got);
-        for (int i = 0; i < count; i++) {
-            for (size_t b = 0; b < iov[i].iov_len; b++, done++) {
-                bool is_held = n->data && done < MODEL_CHUNKS_MAX * CHUNK_SIZE;
-                if (((const uint8_t *)iov[i].iov_base)[b] != (is_held ? n->data[done] : 0))
-                    return differs(c, "ino %lu: byte %lu", n->attr.ino, done);
-            }
-        }
+        for (int i = 0; i < count; done += iov[i++].iov_len)
+            if (!has_bytes(n, done, iov[i].iov_base, iov[i].iov_len))
+                return differs(c, "ino %lu: %zu bytes at %lu", n->attr.ino, iov[i].iov_len, done);
     }
     return true;
 }
@@ -145,6 +153,8 @@ static bool compare_node(struct comparison *c, const struct model_node *n)
         return differs(c, "ino %lu: mode %o size %lu blocks %lu nlink %u, not %o %lu %lu %u",
                        n->attr.ino, attr.mode, attr.size, attr.blocks, attr.nlink, n->attr.mode,
                        n->attr.size, n->attr.blocks, n->attr.nlink);
+    if (attr.mark != n->attr.mark)
+        return differs(c, "ino %lu: mark %u, not %u", n->attr.ino, attr.mark, n->attr.mark);
     if (S_ISREG(attr.mode) && !compare_data(c, n))
         return false;
     if (S_ISLNK(attr.mode) && !compare_target(c, n))
@@ -158,10 +168,42 @@ bool model_compare_files(const struct model *m, struct store_reader *r, uint64_t
                          bool has_garbage, char *why, size_t why_size)
 {
     struct comparison c = {m, r, has_garbage, why, why_size};
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++)
+    for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i] && (ino == 0 || m->nodes[i]->attr.ino == ino) &&
             !compare_node(&c, m->nodes[i]))
             return false;
+    return true;
+}
+
+struct lock_listing {
+    const struct model *m;
+    size_t listed, matched;
+};
+
+static void match_lock(void *context, uint64_t ino, const struct lock *stored, bool is_held)
+{
+    struct lock_listing *listing = context;
+    uint32_t flags = stored->as.flags;
+    enum model_lock_state state = flags & FS_LOCK_RELEASED  ? MODEL_RELEASED
+                                  : flags & FS_LOCK_REVOKED ? MODEL_REVOKED
+                                  : flags & FS_LOCK_SILENT  ? MODEL_SILENT
+                                                            : MODEL_HELD;
+    listing->listed++;
+    for (ALL_LOCKS(l, listing->m))
+        listing->matched += is_held && l->state == state && l->ino == ino &&
+                            l->node == stored->node && l->handle == stored->as.handle;
+}
+
+static bool compare_locks(struct comparison *c)
+{
+    struct lock_listing listing = {.m = c->m};
+    size_t count = 0;
+    for (ALL_LOCKS(l, c->m))
+        count += l->state != MODEL_UNUSED && !model_lock_is_spent(l);
+    int rc = store_locks(c->r, match_lock, &listing);
+    if (rc || listing.listed != count || listing.matched != count)
+        return differs(c, "locks: %zu listed and %zu equal, not %zu", listing.listed,
+                       listing.matched, count);
     return true;
 }
 
@@ -169,10 +211,10 @@ bool model_compare(const struct model *m, struct store_reader *r, bool has_garba
                    size_t why_size)
 {
     struct comparison c = {m, r, has_garbage, why, why_size};
-    if (!model_compare_files(m, r, 0, has_garbage, why, why_size))
+    if (!model_compare_files(m, r, 0, has_garbage, why, why_size) || !compare_locks(&c))
         return false;
     uint64_t inodes = 0, orphans = 0, bytes = 0;
-    for (size_t i = 0; i < MODEL_NODES_MAX; i++) {
+    for (size_t i = 0; i < m->node_count; i++) {
         if (!m->nodes[i])
             continue;
         inodes++;
