@@ -16,10 +16,12 @@
 #include "fs/store/claims.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/read/lock_query.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
-enum { STEPS = 6000, CLAIMER = 1, OTHER = 2, FILES = 3, PROCESSES = 4, UNSENT_MAX = 64 };
+enum { HISTORIES = 3, STEPS = 2000, SERVICES = 2, BESIDE_FENCE_MIN = 5 };
+enum { CLAIMER = 1, OTHER = 2, FILES = 3, PROCESSES = 4, UNSENT_MAX = 64 };
 
 #define REPLAY "replay: PAXFS_SEED=0x%" PRIx64 " model_locks_ahead"
 
@@ -29,13 +31,27 @@ static struct write_buffer_reader *reader;
 static struct prng prng;
 static int memory;
 static bool has_lost; /* the buffer has locks of the claimer's expired session */
-static uint64_t seed, dir, files[FILES], last_id, buffered_count, refused_count, lost_count;
+static uint64_t seed, dir, files[FILES], last_id;
+static struct {
+    uint64_t slots_at_current_level, buffered, buffered_at_current_level, refused;
+    uint64_t expiries_with_changes, discarded, fenced, buffered_beside_fence;
+} reached;
 
 /* The buffered changes and their outcomes, by change number. */
 static struct buffered {
     struct fs_command c;
     struct fs_outcome outcome;
 } buffered[UNSENT_MAX];
+
+static bool is_current_level(void)
+{
+    return store_level(f.store) >= test_level(LEVEL_FIRST);
+}
+
+static bool is_claimer_fenced(void)
+{
+    return fences_exist(&f.store->membership.members[CLAIMER - 1].fences);
+}
 
 static struct fs_command random_command(uint64_t node)
 {
@@ -61,6 +77,11 @@ static struct fs_command random_command(uint64_t node)
         c.through = c.lock.handle;
         c.data = "x";
         c.data_size = 1;
+    }
+    if (store_level(f.store) >= LEVEL_SEVENTH) {
+        c.has_service = prng_below(&prng, 4) != 0;
+        c.service = (uint16_t)(1 + process % SERVICES);
+        c.lock.flags |= (uint32_t)c.service << FS_LOCK_SERVICE_SHIFT;
     }
     return c;
 }
@@ -97,6 +118,7 @@ static bool apply_synchronously(uint64_t node, const struct fs_command *c)
     struct fs_outcome expected = store_fixture_apply(&plain, c);
     check_same(c, &outcome, &expected);
     check_notifications();
+    reached.fenced += outcome.error == FS_NEEDS_SERVICE;
     return true;
 }
 
@@ -212,7 +234,7 @@ static bool try_write_behind(const struct fs_command *c)
         write_buffer_abort(buffer);
         if (a.outcome.error == ERESTART)
             return false;
-        refused_count++;
+        reached.refused++;
         if (has_lost) /* the refusal may be due to an expired lock */
             return true;
         send_all(); /* so that @c follows all buffered changes */
@@ -227,7 +249,9 @@ static bool try_write_behind(const struct fs_command *c)
     store_fixture_as(&f, CLAIMER);
     cr_assert_eq(epoch, f.epoch, REPLAY, seed);
     buffered[write_buffer_extent(buffer).last % UNSENT_MAX] = a;
-    buffered_count++;
+    reached.buffered++;
+    reached.buffered_at_current_level += is_current_level();
+    reached.buffered_beside_fence += is_claimer_fenced();
     return true;
 }
 
@@ -250,14 +274,53 @@ static void yield(void)
 
 /* ---- histories ---- */
 
-/* The claimer's session expires and is reopened. Its buffered changes remain valid. */
-static void lose_session(struct store_fixture *of)
+static void expire_session(struct store_fixture *of)
 {
-    store_fixture_as(of, CLAIMER);
-    uint64_t epoch = of->epoch;
     store_fixture_as(of, OTHER);
-    cr_assert_eq(op_expire(of, CLAIMER, epoch, UINT64_MAX).error, 0);
-    store_fixture_session_after(of, CLAIMER, 1, epoch);
+    cr_assert_eq(op_expire(of, CLAIMER, of->hosts[CLAIMER].epoch, UINT64_MAX).error, 0);
+}
+
+static void reopen_session(struct store_fixture *of)
+{
+    store_fixture_session_after(of, CLAIMER, 1, of->hosts[CLAIMER].epoch);
+}
+
+/* The expiry has ended @generation after @applied changes. The store must reject the @count later
+ * ones, and the claimer runs them again synchronously. */
+static void recover_from_expiry(uint64_t generation, uint64_t applied, uint64_t count)
+{
+    const uint64_t first = applied + 1;
+    store_fixture_as(&f, CLAIMER);
+    if (count > 0)
+        cr_assert_eq(op_ahead(&f, generation, first, &buffered[first % UNSENT_MAX].c).error, ESTALE,
+                     REPLAY, seed);
+    cr_assert_eq(write_buffer_discard(buffer, first), 0, REPLAY, seed);
+    for (uint64_t number = first; number < first + count; number++)
+        cr_assert(apply_synchronously(CLAIMER, &buffered[number % UNSENT_MAX].c), REPLAY, seed);
+    reached.discarded += count;
+}
+
+/* The claimer's session expires and is reopened. Below LEVEL_FOURTH, its buffered changes remain
+ * valid. From that level on it loses its claims, so the other host can take its locks meanwhile. */
+static void lose_session(void)
+{
+    const struct host_term *t = claims_find_host(f.store->claims, CLAIMER);
+    const struct host_term before = t ? *t : (struct host_term){.number = 0};
+    const uint64_t count = unsent();
+    const bool keeps_claims = store_level(f.store) < LEVEL_FOURTH;
+    reached.expiries_with_changes += count > 0;
+    expire_session(&f);
+    expire_session(&plain);
+    for (uint64_t i = keeps_claims ? 0 : prng_below(&prng, 12); i > 0; i--) {
+        struct fs_command c = random_command(OTHER);
+        cr_assert(apply_synchronously(OTHER, &c), REPLAY, seed);
+    }
+    reopen_session(&f);
+    reopen_session(&plain);
+    if (keeps_claims)
+        has_lost |= count > 0;
+    else if (t)
+        recover_from_expiry(before.number, before.ahead, count);
 }
 
 /* Drops all locks on @file. Otherwise nearly every file would soon have waiters. */
@@ -272,24 +335,36 @@ static void close_everywhere(uint64_t file)
         }
 }
 
+/* The claimer's services close all files, so that their fences can end. */
+static void end_fences(void)
+{
+    static const uint8_t services[2 * (SERVICES + 1)] = {SERVICE_ANY, 0, 1, 0, 2, 0};
+    for (uint64_t file = 0; file < FILES; file++)
+        close_everywhere(file);
+    store_fixture_as(&f, CLAIMER);
+    const struct fs_command c = {
+        .op = FS_FENCE_END, .epoch = f.epoch, .data = services, .data_size = sizeof services};
+    cr_assert(apply_synchronously(CLAIMER, &c) && !is_claimer_fenced(), REPLAY, seed);
+}
+
 static void step(void)
 {
     uint64_t chance = prng_below(&prng, 200);
-    if (chance < 2) {
-        lose_session(&f);
-        lose_session(&plain);
-        has_lost |= unsent() > 0;
-        lost_count += unsent() > 0;
+    bool has_claims = claims_find_host(f.store->claims, CLAIMER) != NULL;
+    if (chance < (unsent() > 1 ? 10 : 1)) {
+        lose_session();
     } else if (chance < 12) {
         drop_sent();
     } else if (chance < 14) {
         struct fs_command breaks = {.op = FS_LOCK_BREAK, .ino = files[prng_below(&prng, FILES)]};
         (void)apply_synchronously(prng_below(&prng, 2) ? OTHER : CLAIMER, &breaks);
-    } else if (chance < 18) {
-        store_fixture_as(&f, CLAIMER);
-        (void)op_claim(&f, dir);
     } else if (chance < 26) {
         close_everywhere(prng_below(&prng, FILES));
+    } else if (chance < 29 && is_claimer_fenced()) {
+        end_fences();
+    } else if (chance < (has_claims ? 33 : 60)) {
+        store_fixture_as(&f, CLAIMER);
+        (void)op_claim(&f, dir);
     }
     for (uint64_t i = prng_below(&prng, 6); i > 0 && unsent() > 0 && chance % 4 == 0; i--)
         send_one();
@@ -306,10 +381,9 @@ static void step(void)
     }
 }
 
-static void begin(struct store_fixture *of)
+static void begin(struct store_fixture *of, uint32_t level)
 {
-    store_fixture_init_at(of, 1, LEVEL_FIRST);
-    store_fixture_raise(of, LEVEL_THIRD); /* at which a generation outlives an expired session */
+    store_fixture_init_at(of, OTHER, level);
     dir = made(op_mkdir(of, FS_ROOT_INO, "dir", 0755));
     for (uint64_t i = 0; i < FILES; i++) {
         char name[] = {(char)('a' + i), '\0'};
@@ -317,24 +391,55 @@ static void begin(struct store_fixture *of)
     }
 }
 
+/* Every third history rises through the feature levels that have changed locks or their claims. */
+static void run_history(uint64_t index)
+{
+    const uint32_t rises[] = {LEVEL_FOURTH, LEVEL_SEVENTH, LEVEL_ELEVENTH, level_known()};
+    const bool is_rising = index % 3 == 2;
+    const uint64_t phases = ARRAY_COUNT(rises) + 1;
+    begin(&f, is_rising ? LEVEL_THIRD : test_level(LEVEL_THIRD));
+    begin(&plain, store_level(f.store));
+    memory = memfd_create("ahead", MFD_CLOEXEC);
+    open_buffer();
+    for (uint64_t phase = 0; phase < phases; phase++) {
+        const uint64_t first_slot = f.slot;
+        for (uint64_t i = 0; i < STEPS / phases; i++)
+            step();
+        reached.slots_at_current_level += is_current_level() ? f.slot - first_slot : 0;
+        if (is_rising && phase < ARRAY_COUNT(rises)) {
+            yield();
+            store_fixture_raise(&f, rises[phase]);
+            store_fixture_raise(&plain, rises[phase]);
+        }
+    }
+    send_all();
+    cr_expect(store_fixture_is_sound(&f), REPLAY, seed);
+    close_buffer();
+    close(memory);
+    store_fixture_deinit(&f);
+    store_fixture_deinit(&plain);
+}
+
 Test(locks_ahead, match_synchronous_execution)
 {
     seed = test_seed();
     fprintf(stderr, "locks_ahead seed=0x%" PRIx64 "\n", seed);
     prng.state = seed;
-    begin(&f);
-    begin(&plain);
-    memory = memfd_create("ahead", MFD_CLOEXEC);
-    open_buffer();
-    for (int i = 0; i < STEPS; i++)
-        step();
-    send_all();
-    cr_expect(store_fixture_is_sound(&f), REPLAY, seed);
-    fprintf(stderr, "%" PRIu64 " ahead, %" PRIu64 " refused, %" PRIu64 " sessions lost\n",
-            buffered_count, refused_count, lost_count);
-    cr_expect_gt(buffered_count, STEPS / 16, REPLAY, seed);
-    close_buffer();
-    close(memory);
-    store_fixture_deinit(&f);
-    store_fixture_deinit(&plain);
+    const bool has_fences = test_level(LEVEL_THIRD) >= LEVEL_SEVENTH;
+    for (uint64_t i = 0; i < HISTORIES; i++)
+        run_history(i);
+    for (uint64_t i = HISTORIES;
+         has_fences && i < 10 && reached.buffered_beside_fence < BESIDE_FENCE_MIN; i++)
+        run_history(i);
+    EXPECT_REACHED(slots_at_current_level, STEPS);
+    EXPECT_REACHED(buffered, HISTORIES * STEPS / 16 + 1);
+    EXPECT_REACHED(buffered_at_current_level, 190);
+    EXPECT_REACHED(refused, 25);
+    EXPECT_REACHED(expiries_with_changes, 3);
+    if (has_fences) {
+        EXPECT_REACHED(discarded, 5);
+        EXPECT_REACHED(fenced, 5);
+        EXPECT_REACHED(buffered_beside_fence, BESIDE_FENCE_MIN);
+    }
+    cr_expect(reached_all(), REPLAY, seed);
 }
