@@ -62,13 +62,15 @@ struct scenario {
     unsigned events;  /* BIT(event) */
     unsigned once;    /* the events that occur at most once */
     unsigned depth;   /* the number of events in a history */
+    unsigned states_min; /* about half of the states that the search visits */
     bool is_serial;   /* only one thread makes calls */
     bool is_writable; /* the file has an O_RDWR descriptor */
     bool preempts;    /* other steps can run between a read's page lookup and its copy */
     bool hides_order; /* the ctime falls, and the slot of an own truncation is unknown */
 };
 
-/* Returns BIT(finding) of all findings. Stops at one outside @expected, and prints its history. */
+/* Returns BIT(finding) of all findings. Stops at one outside @expected, and prints its history.
+ * States the minimum of visited states with expect_reached(). */
 unsigned explore(const struct scenario *s, unsigned expected);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "tests/model/page_cache/model_internal.h"
+#include "tests/support/random/reached.h"
 
 const struct scenario *scenario;
 
@@ -231,6 +232,7 @@ unsigned explore(const struct scenario *s, unsigned expected)
     }
     printf("%s: %zu states with up to %u events\n", s->name, visited.count, s->depth);
     (void)fflush(stdout);
+    expect_reached("states", visited.count, s->states_min);
     free(visited.entries);
     scenario = NULL;
     return findings;
