@@ -31,6 +31,7 @@
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
@@ -41,8 +42,9 @@ enum { HISTORIES = 10, STEPS = 1000, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMI
     do {                                                                                           \
         if (!(condition))                                                                          \
             cr_assert_fail("slot %" PRIu64 ": " #condition ": " format                             \
-                           "\nreplay: PAXFS_SEED=0x%" PRIx64 " PAXFS_HISTORIES=1 model_quotas",    \
-                           f.slot, ##__VA_ARGS__, seed);                                           \
+                           "\nreplay: PAXFS_SEED=0x%" PRIx64 " PAXFS_HISTORIES=%" PRIu64           \
+                           " model_quotas",                                                        \
+                           f.slot, ##__VA_ARGS__, test_seed(), history_index + 1);                 \
     } while (0)
 
 /* An inode with a name, as the last walk of the tree found it. */
@@ -60,7 +62,7 @@ struct host {
 
 static struct store_fixture f;
 static struct prng prng;
-static uint64_t seed;
+static uint64_t seed, history_index;
 static struct host hosts[FIXTURE_HOSTS + 1];
 static struct node nodes[NODES_MAX];
 static size_t node_count;
@@ -72,8 +74,9 @@ static uint64_t scanning;
 static bool is_restless; /* quotas and directories change often; otherwise claims last longer */
 static struct command *history[20 * STEPS];
 static struct {
-    uint64_t buffered, refused, recalled, crossed, scanned;
-} totals;
+    uint64_t slots_at_current_level, rises;
+    uint64_t buffered_under_limit, refused, recalled, crossed, scanned;
+} reached;
 
 static uint64_t below(uint64_t bound)
 {
@@ -184,7 +187,7 @@ static void check_refusal(const struct fs_command *c)
     store_abort(f.store);
     f = saved;
     CHECK(is_justified, "%s got EDQUOT, but fits", fs_op_name(c->op));
-    totals.refused++;
+    reached.refused++;
 }
 
 static void check_crossing(const struct fs_command *c)
@@ -192,7 +195,7 @@ static void check_crossing(const struct fs_command *c)
     const struct node *x = find_node(c->parent);
     const struct node *y = find_node(c->op == FS_LINK ? c->ino : c->new_parent);
     CHECK(x && y && (x->home != y->home || is_loose(y->ino)), "EXDEV within one quota");
-    totals.crossed++;
+    reached.crossed++;
 }
 
 static struct fs_outcome apply(const struct fs_command *c)
@@ -260,8 +263,8 @@ static bool try_write_behind(uint64_t node, const struct fs_command *c, struct f
     size = fs_ahead_put(bytes, 0, sizeof bytes, now_ns, change, size);
     CHECK(write_buffer_commit(buffer, bytes, size) == 0, "");
     const struct node *dir = find_node(hosts[node].dir);
-    totals.buffered += dir && dir->home && quota_has_limit(quota_at(dir->home)) &&
-                       (c->op == FS_WRITE || c->op == FS_SYMLINK || c->op == FS_MKDIR);
+    reached.buffered_under_limit += dir && dir->home && quota_has_limit(quota_at(dir->home)) &&
+                                    (c->op == FS_WRITE || c->op == FS_SYMLINK || c->op == FS_MKDIR);
     return true;
 }
 
@@ -276,7 +279,7 @@ static struct fs_outcome apply_synchronously(uint64_t node, const struct fs_comm
         const struct host_term *t = claims_find(f.store->claims, outcome.from);
         CHECK(t && t->wanted && attempt < FIXTURE_HOSTS, "%s cannot finish", fs_op_name(c->op));
         for (size_t i = 0; i < quota_count; i++)
-            totals.recalled += quotas[i].recalled_ns == store_time_ns(f.store);
+            reached.recalled += quotas[i].recalled_ns == store_time_ns(f.store);
         yield(t->node);
     }
 }
@@ -416,7 +419,7 @@ static void step(void)
     uint64_t node = 1 + below(active), chance = below(100);
     store_fixture_as(&f, node);
     if (scanning && below(5) == 0) {
-        totals.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
+        reached.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
     } else if (chance < 3 && (is_restless || below(16) == 0)) {
         change_quota(node);
     } else if (chance < 5) {
@@ -442,10 +445,17 @@ static void step(void)
 static void record(void *context, uint64_t slot, const struct command *command)
 {
     (void)context;
+    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
     CHECK(slot < ARRAY_COUNT(history), "");
     history[slot] = malloc(sizeof *command + command->size);
     *history[slot] = *command;
     history[slot]->bytes = memcpy(history[slot] + 1, command->bytes, command->size);
+}
+
+/* Such a history begins at LEVEL_SIXTH, and rises to LEVEL_EIGHTH and then to the current level. */
+static bool is_rising(void)
+{
+    return history_index % 5 == 4;
 }
 
 static void set_up(struct store_fixture *fixture, uint64_t deletions_max)
@@ -455,7 +465,8 @@ static void set_up(struct store_fixture *fixture, uint64_t deletions_max)
         light_twin_attach(&f, seed);
     for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
         store_fixture_as(fixture, node);
-    store_fixture_raise(fixture, seed / 2 % 2 ? LEVEL_EIGHTH : LEVEL_SIXTH);
+    uint32_t oldest = history_index / 2 % 2 ? LEVEL_EIGHTH : LEVEL_SIXTH;
+    store_fixture_raise(fixture, is_rising() ? LEVEL_SIXTH : test_level(oldest));
     store_fixture_limit(fixture, deletions_max);
     fixture->pause_ns = 100 * NS_PER_MS; /* so that recalls expire */
 }
@@ -485,9 +496,18 @@ static void replay(uint64_t deletions_max)
         free(history[slot]);
 }
 
+static void raise_level(uint32_t level)
+{
+    for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++)
+        yield(node);
+    store_fixture_raise(&f, level);
+    check_state();
+    reached.rises++;
+}
+
 static void run_history(void)
 {
-    prng.state = seed;
+    prng.state = seed = test_seed() + history_index;
     uint64_t deletions_max = 1 + below(4); /* also the entries that one slot scans */
     set_up(&f, deletions_max);
     f.on_applied = record;
@@ -500,15 +520,18 @@ static void run_history(void)
         h->file = h->dir = made(op_mkdir(&f, FS_ROOT_INO, &"\0a\0b\0c"[2 * node - 1], 0777));
     }
     check_state();
-    is_restless = seed % 2;
+    is_restless = history_index % 2 == 0;
     if (!is_restless) /* all hosts share its room */
         (void)apply(&(struct fs_command){.op = FS_QUOTA_SET,
                                          .ino = FS_ROOT_INO,
                                          .flags = FS_QUOTA_BYTES | FS_QUOTA_INODES,
                                          .size = MIB + below(3 * MIB),
                                          .offset = 25 + below(40)});
-    for (int i = 0; i < STEPS; i++)
+    for (int i = 0; i < STEPS; i++) {
+        if (is_rising() && (i == STEPS / 3 || i == 2 * STEPS / 3))
+            raise_level(i == STEPS / 3 ? LEVEL_EIGHTH : level_known());
         step();
+    }
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
         yield(node);
         write_buffer_close(hosts[node].buffer);
@@ -523,15 +546,20 @@ Test(quotas, are_exact_in_random_histories)
 {
     const char *wanted = getenv("PAXFS_HISTORIES");
     uint64_t count = wanted ? strtoull(wanted, NULL, 0) : HISTORIES;
-    seed = test_seed();
-    fprintf(stderr, "quotas seed=0x%" PRIx64 "\n", seed);
-    for (uint64_t i = 0; i < count; i++, seed++)
+    fprintf(stderr, "quotas seed=0x%" PRIx64 "\n", test_seed());
+    for (history_index = 0; history_index < count; history_index++)
         run_history();
-    fprintf(stderr,
-            "buffered under a limit %" PRIu64 ", EDQUOT %" PRIu64 ", grants recalled %" PRIu64
-            ", EXDEV %" PRIu64 ", scan steps %" PRIu64 "\n",
-            totals.buffered, totals.refused, totals.recalled, totals.crossed, totals.scanned);
-    if (count >= HISTORIES)
-        cr_expect(totals.buffered && totals.refused && totals.crossed && totals.scanned &&
-                  light_twin_count(TWIN_EDQUOT));
+    if (count < HISTORIES)
+        return;
+    for (; reached.recalled == 0 && history_index < 3 * count; history_index++) /* it is rare */
+        run_history();
+    EXPECT_REACHED(slots_at_current_level, 3000);
+    EXPECT_REACHED(rises, 4);
+    EXPECT_REACHED(buffered_under_limit, 50);
+    EXPECT_REACHED(refused, 100);
+    EXPECT_REACHED(recalled, 1);
+    EXPECT_REACHED(crossed, 12);
+    EXPECT_REACHED(scanned, 40);
+    expect_reached("EDQUOT in the light twin", light_twin_count(TWIN_EDQUOT), 100);
+    cr_expect(reached_all());
 }

@@ -25,14 +25,15 @@
 #include "fs/store/maintenance/backup.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 #define CHECK(condition, path)                                                                     \
     do {                                                                                           \
         if (!(condition))                                                                          \
-            cr_assert_fail("PAXFS_SEED=%lu, round %d: %s: %s", seed, round_number, path,           \
-                           #condition);                                                            \
+            cr_assert_fail("PAXFS_SEED=%lu, history %lu, round %d: %s: %s", seed, history_index,   \
+                           round_number, path, #condition);                                        \
     } while (0)
 
 enum { HISTORIES = 2, ROUNDS = 30, DIRS = 12, FILES = 120, ITEMS_MAX = 2048, BLOCK = 4096 };
@@ -61,17 +62,22 @@ struct listing {
     struct item of[ITEMS_MAX];
 };
 
-static unsigned long seed;
+static unsigned long seed, history_index; /* the seed is 0 in the tests without histories */
 static int round_number;
 static struct fs_history history;
 static struct store_fixture source;
 static struct listing truth, result;
 static struct buffer good[BACKUP_FILES_MAX], bad[BACKUP_FILES_MAX];
 static size_t file_count;
+static uint32_t first_level; /* of the first backup */
 static bool is_whole_store;
 static struct salvage_losses losses;
 static uint64_t result_space;
 static uint64_t dirs[DIRS], files[FILES];
+static struct {
+    uint64_t slots_at_current_level, mixed_chains, refused_by_restore, partial_salvages;
+    uint64_t confined_damages;
+} reached;
 
 static uint64_t below(uint64_t bound)
 {
@@ -127,7 +133,7 @@ static void create_tree(void)
         if (i % 5 == 0)
             set_acl(files[i]);
     }
-    for (uint64_t i = 0; seed % 2 == 0 && i < 2; i++) /* several batches of frames */
+    for (uint64_t i = 0; history_index % 2 == 1 && i < 2; i++) /* several batches of frames */
         write_noise(files[FILES / 2], i * WRITE_SIZE_MAX, WRITE_SIZE_MAX);
 }
 
@@ -298,6 +304,7 @@ static bool is_hit(uint64_t ino, const struct buffer *file, size_t from, size_t 
 static void check_only_hit_files_are_lost(const struct buffer *file, size_t from, size_t end)
 {
     CHECK(result.count > 0, "/");
+    reached.confined_damages++;
     for (size_t i = 0; i < losses.count; i++) {
         const struct salvage_loss *loss = &losses.of[i];
         const struct item *real = find(&truth, loss->path, 0);
@@ -328,6 +335,7 @@ static void salvage_and_compare(const struct buffer *chain)
     for (size_t i = 0; i < truth.count; i++)
         if (!find(&result, truth.of[i].path, 0))
             check_missing(truth.of[i].path);
+    reached.partial_salvages += result.count > 0 && losses.count > 0;
 }
 
 static int read_strictly(const struct buffer *chain)
@@ -339,6 +347,7 @@ static int read_strictly(const struct buffer *chain)
     if (rc == 0 && is_whole_store)
         CHECK(same_digest(store_fixture_digest(&to), store_fixture_digest(&source)), "/");
     store_fixture_deinit(&to);
+    reached.refused_by_restore += rc == -EBADMSG;
     return rc;
 }
 
@@ -401,7 +410,7 @@ static void damage_once(void)
     if (bad[i].size != good[i].size || memcmp(bad[i].bytes, good[i].bytes, good[i].size) != 0)
         CHECK(read_strictly(bad) == -EBADMSG, "/");
     salvage_and_compare(bad);
-    if (kind < WIDE && store_level(source.store) >= LEVEL_EIGHTH)
+    if (kind < WIDE && first_level >= LEVEL_EIGHTH)
         check_only_hit_files_are_lost(&good[i], at, at + size);
 }
 
@@ -423,9 +432,9 @@ static void begin(uint32_t level)
 {
     if (access("/dev/shm", W_OK) == 0)
         setenv("TMPDIR", "/dev/shm", 0); /* each salvage syncs its store */
-    fs_history_init(&history, seed);
-    store_fixture_init_at(&source, 1, LEVEL_FIRST);
-    store_fixture_raise(&source, level);
+    fs_history_init(&history, seed + history_index);
+    store_fixture_init_at(&source, 1, level);
+    first_level = level;
     file_count = 0;
 }
 
@@ -460,16 +469,23 @@ static void end(void)
     store_fixture_deinit(&source);
 }
 
+/* In every second history with a chain in the earlier format, the cluster rises before the last
+ * backup. */
 static void run_history(uint32_t level, size_t count)
 {
+    const bool is_rising = level < LEVEL_EIGHTH && count > 1 && history_index % 2 == 1;
     size_t recovered = 0;
     begin(level);
     create_tree();
     if (is_whole_store && level >= LEVEL_SIXTH)
         (void)tree_backup_snapshot(&source, "old");
     while (file_count < count) {
+        if (is_rising && file_count == count - 1) {
+            store_fixture_raise(&source, level_known());
+            reached.mixed_chains++;
+        }
         change_tree();
-        if (file_count == count - 1 && seed % 2)
+        if (file_count == count - 1 && history_index % 2 == 0)
             (void)create_stale_hole();
         back_up(20);
     }
@@ -481,6 +497,7 @@ static void run_history(uint32_t level, size_t count)
         recovered += result.count;
     }
     CHECK(recovered > ROUNDS * truth.count / 3, "/");
+    reached.slots_at_current_level += level >= test_level(LEVEL_FIRST) ? source.slot : 0;
     end();
 }
 
@@ -488,24 +505,37 @@ static void run_histories(uint32_t level, bool is_whole, size_t count)
 {
     const char *histories = getenv("PAXFS_HISTORIES");
     is_whole_store = is_whole;
+    const unsigned long wanted = histories ? strtoul(histories, NULL, 0) : HISTORIES;
     seed = test_seed();
-    for (unsigned long left = histories ? strtoul(histories, NULL, 0) : HISTORIES; left--; seed++)
+    memset(&reached, 0, sizeof reached);
+    for (history_index = 0; history_index < wanted; history_index++)
         run_history(level, count);
+    if (wanted < HISTORIES)
+        return;
+    EXPECT_REACHED(refused_by_restore, 10);
+    EXPECT_REACHED(partial_salvages, 10);
+    if (level >= LEVEL_EIGHTH) {
+        EXPECT_REACHED(slots_at_current_level, 200);
+        EXPECT_REACHED(confined_damages, 6);
+    } else if (count > 1) {
+        EXPECT_REACHED(mixed_chains, 1);
+    }
+    cr_expect(reached_all());
 }
 
 Test(salvage, a_backup_of_the_whole_store)
 {
-    run_histories(LEVEL_EIGHTH, true, 1);
+    run_histories(test_level(LEVEL_EIGHTH), true, 1);
 }
 
 Test(salvage, a_full_snapshot_backup)
 {
-    run_histories(LEVEL_EIGHTH, false, 1);
+    run_histories(test_level(LEVEL_EIGHTH), false, 1);
 }
 
 Test(salvage, a_chain)
 {
-    run_histories(LEVEL_EIGHTH, false, BACKUP_FILES_MAX);
+    run_histories(test_level(LEVEL_EIGHTH), false, BACKUP_FILES_MAX);
 }
 
 Test(salvage, an_earlier_backup_of_the_whole_store)
@@ -556,7 +586,7 @@ Test(salvage, no_lost_change_swaps_names_or_brings_back_a_file, .fini = end)
 
 Test(salvage, a_backup_in_a_file_is_not_taken_for_the_damaged_one, .fini = end)
 {
-    begin(LEVEL_EIGHTH);
+    begin(test_level(LEVEL_EIGHTH));
     const uint64_t ino = made(op_create(&source, FS_ROOT_INO, "stored.pax", 0644, 0));
     back_up(100);
     ASSERT(!op_write(&source, ino, 0, good->bytes, good->size, 0).error);
@@ -575,7 +605,7 @@ Test(salvage, shared_data_stays_shared_and_is_lost_only_where_it_is_damaged)
     char name[32];
     for (round_number = 0; round_number < 2; round_number++) {
         is_whole_store = round_number;
-        begin(LEVEL_EIGHTH);
+        begin(test_level(LEVEL_EIGHTH));
         for (size_t i = 0; i < 2 * copies; i++) {
             files[i] = made(op_create(&source, FS_ROOT_INO, name_of(i, name), 0644, 0));
             const struct fs_command copy = {

@@ -19,6 +19,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_backup.h"
@@ -51,8 +52,9 @@ static struct listing listings[ROUNDS], present;
 static struct tree_snapshot snapshots[ROUNDS];
 static bool has_extra[EXTRAS]; /* snapshots that come and go */
 static struct {
+    uint64_t slots_at_current_level, rises, copies;
     uint64_t ahead, stale, adopted, renames, moved_dirs, linked, swept;
-} seen;
+} reached;
 
 static uint64_t below(uint64_t bound)
 {
@@ -188,7 +190,7 @@ static void compare_listings(const struct listing *old, const struct listing *ne
             add_line(l, '+', file->path, file->attr.mode);
         if (is_modified(find(old, ino, NULL), file)) {
             add_line(l, 'M', file->path, file->attr.mode);
-            seen.linked += S_ISREG(file->attr.mode) && file->attr.nlink > 1;
+            reached.linked += S_ISREG(file->attr.mode) && file->attr.nlink > 1;
         }
         if (find(new, ino, NULL) == file) {
             size_t lost = count_changed_names(old, new, ino);
@@ -206,8 +208,8 @@ static int on_difference(void *comparison, const struct tree_difference *d)
         cr_assert_eq(find_path(c->old, d->from)->attr.ino, find_path(c->new, d->path)->attr.ino);
         add_line(&c->lines, '-', d->from, d->mode);
         c->lines.renames++;
-        seen.renames++;
-        seen.moved_dirs += S_ISDIR(d->mode);
+        reached.renames++;
+        reached.moved_dirs += S_ISDIR(d->mode);
     }
     const struct file *added = d->kind == TREE_ADDED ? find_path(c->new, d->path) : NULL;
     if (added && is_modified(find(c->old, added->attr.ino, NULL), added))
@@ -281,7 +283,7 @@ static void apply_ahead(void)
         {.op = FS_SETATTR, .ino = some_ino(), .set = FS_SET_SIZE},
     };
     for (size_t i = 0; create.op == FS_CREATE && i < ARRAY_COUNT(changes); i++)
-        seen.ahead += op_ahead(&f, t->number, t->ahead + 1, &changes[i]).error == 0;
+        reached.ahead += op_ahead(&f, t->number, t->ahead + 1, &changes[i]).error == 0;
     if (below(3) == 0)
         (void)op_yield(&f, t->number, t->ahead + 1);
 }
@@ -292,7 +294,7 @@ static void apply_link(uint64_t ino)
     snprintf(name, sizeof name, "n%u", (unsigned)below(12));
     bool is_orphan = store_fixture_attr(&f, ino).nlink == 0;
     struct fs_outcome o = op_link(&f, ino, history.dirs[below(ARRAY_COUNT(history.dirs))], name);
-    seen.adopted += is_orphan && o.error == 0;
+    reached.adopted += is_orphan && o.error == 0;
 }
 
 /* The temporary file often waits for its name across a snapshot. */
@@ -316,7 +318,7 @@ static void apply_hole(void)
     else
         (void)op_fallocate(&f, ino, below(CHUNK_SIZE), 9 * CHUNK_SIZE,
                            FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE);
-    seen.stale += f.store->meta.garbage > before;
+    reached.stale += f.store->meta.garbage > before;
 }
 
 /* Changes a file, but not its size or mtime. */
@@ -377,7 +379,7 @@ static void back_up(const struct tree_snapshot *base, const struct tree_snapshot
         cr_assert_eq(tree_backup_step(&f, e, out), 0, "seed %lu", seed);
         uint64_t deleted = f.store->snapshots->totals.deleted;
         (void)op_reap(&f, 100);
-        seen.swept += f.store->snapshots->totals.deleted < deleted;
+        reached.swept += f.store->snapshots->totals.deleted < deleted;
         if (below(8) == 0)
             apply_random();
     }
@@ -430,19 +432,40 @@ static void copy_files(size_t count)
             c.op = FS_SNAPSHOT_COPY;
             c.slot = tree_snapshot_slot(&snapshots[below(count)]);
         }
-        (void)store_fixture_apply(&f, &c);
+        reached.copies += store_fixture_apply(&f, &c).offset > 0;
     }
 }
 
-static void run_history(void)
+static void count_slot(const struct command *command, const struct store_applied *applied)
 {
+    (void)command, (void)applied;
+    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
+}
+
+static void rise_to_current_level(void)
+{
+    const struct host_term *t = claims_find_host(f.store->claims, f.node);
+    if (t)
+        cr_assert_eq(op_yield(&f, t->number, t->ahead + 1).error, 0);
+    store_fixture_raise(&f, level_known());
+    reached.rises++;
+}
+
+/* Of six histories, one stays at LEVEL_SIXTH, which has no shared chunks, and one rises from there
+ * between two snapshots. */
+static void run_history(unsigned long index)
+{
+    const bool is_old = index % 6 == 3, is_rising = index % 6 == 5;
+    const uint32_t oldest = index % 6 == 1 ? LEVEL_SIXTH : LEVEL_EIGHTH;
+    seed = test_seed() + index;
     fs_history_init(&history, seed);
-    tree_backup_init_fixture(&f);
-    if (seed % 2)
-        store_fixture_raise(&f, LEVEL_EIGHTH);
+    store_fixture_init_at(&f, 1, is_old || is_rising ? LEVEL_SIXTH : test_level(oldest));
+    f.on_slot = count_slot;
     store_fixture_limit(&f, 2 + below(6));
     memset(has_extra, 0, sizeof has_extra);
     for (size_t round = 0; round < ROUNDS; round++) {
+        if (is_rising && round == ROUNDS / 2)
+            rise_to_current_level();
         for (uint64_t count = round == 0 ? 150 : below(100); count > 0; count--)
             apply_random();
         if (store_level(f.store) >= LEVEL_EIGHTH)
@@ -469,13 +492,23 @@ Test(tree_delta, diffs_and_backups_agree_with_full_listings)
 {
     if (access("/dev/shm", W_OK) == 0)
         setenv("TMPDIR", "/dev/shm", 0); /* each restore syncs its store */
-    unsigned long first = test_seed(), count = setting("PAXFS_HISTORIES", HISTORIES);
-    for (seed = first; seed < first + count; seed++)
-        run_history();
+    unsigned long count = setting("PAXFS_HISTORIES", HISTORIES);
+    for (unsigned long i = 0; i < count; i++)
+        run_history(i);
     clear(&present);
     for (size_t i = 0; i < ROUNDS; i++)
         clear(&listings[i]);
-    if (count >= HISTORIES)
-        cr_assert(seen.ahead && seen.stale && seen.adopted && seen.renames && seen.moved_dirs &&
-                  seen.linked && seen.swept);
+    if (count < HISTORIES)
+        return;
+    EXPECT_REACHED(slots_at_current_level, 3500);
+    EXPECT_REACHED(rises, HISTORIES / 6);
+    EXPECT_REACHED(copies, 100);
+    EXPECT_REACHED(ahead, 25);
+    EXPECT_REACHED(stale, 15);
+    EXPECT_REACHED(adopted, 40);
+    EXPECT_REACHED(renames, 200);
+    EXPECT_REACHED(moved_dirs, 50);
+    EXPECT_REACHED(linked, 300);
+    EXPECT_REACHED(swept, 25);
+    cr_expect(reached_all());
 }

@@ -21,6 +21,7 @@
 #include "tests/support/model/follower.h"
 #include "tests/support/model/light_twin.h"
 #include "tests/support/model/tree_image.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/tree_snapshot_history.h"
 
@@ -30,8 +31,8 @@ enum { STEPS_BEFORE_UPGRADE = 200, STEPS = 900, INODES_MAX = 1024, DATA_SIZE_MAX
     do {                                                                                           \
         if (!(condition))                                                                          \
             cr_assert_fail("slot %" PRIu64 ": " format "\nreplay: PAXFS_SEED=0x%" PRIx64           \
-                           " model_tree_snapshots --filter '*/random*'",                           \
-                           f.slot, ##__VA_ARGS__, seed);                                           \
+                           " model_tree_snapshots, with the same PAXFS_HISTORIES",                 \
+                           f.slot, ##__VA_ARGS__, test_seed());                                    \
     } while (0)
 
 /* What the test must reach. */
@@ -40,7 +41,7 @@ static struct {
     uint64_t with_claims, with_sparse_ranges, with_stale_chunks, with_orphans, with_garbage;
     uint64_t write_behind, emptied_by_write_behind, lost_generations, refused, removals_when_full;
     uint64_t with_shared_chunks, with_shared_held, reserve_spent;
-    uint64_t saved_chunks, follower[FOLLOWER_EVENTS];
+    uint64_t slots_at_current_level, saved_chunks, follower[FOLLOWER_EVENTS];
 } reached;
 
 struct expected_snapshot {
@@ -115,6 +116,7 @@ static struct fs_outcome submit(uint64_t node, struct fs_command c)
     struct command command;
     struct fs_outcome outcome = begin_slot(node, &c, &command);
     store_fixture_commit(&f);
+    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
     f.hosts[node].sequence = command.sequence;
     if (c.op == FS_SESSION_OPEN)
         f.hosts[node].epoch = outcome.epoch;
@@ -637,10 +639,14 @@ static void check_nothing_remains(void)
     run_fsck(&f); /* it finds each record that belongs to no snapshot */
 }
 
-/* The seed also selects the feature level at which the cluster starts. Except with the first
- * seeds, the cluster is upgraded to shared chunks while it has snapshots, and later to the newest
- * feature level. */
-static void run_history(uint64_t from)
+/* The feature levels of a history. 0: the level stays. */
+struct levels {
+    uint32_t first;    /* for STEPS_BEFORE_UPGRADE steps */
+    uint32_t upgraded; /* has snapshots */
+    uint32_t after_quarter, after_half;
+};
+
+static void run_history(uint64_t from, struct levels levels)
 {
     seed = from;
     fprintf(stderr, "tree_snapshots seed=0x%" PRIx64 "\n", seed);
@@ -653,15 +659,15 @@ static void run_history(uint64_t from)
     light_twin_attach(&f, seed);
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++)
         (void)submit(node, (struct fs_command){.op = FS_SESSION_OPEN, .nonce = 1});
-    raise_level(LEVEL_FIRST + (uint32_t)(seed % LEVEL_SIXTH));
+    raise_level(levels.first);
     for (int i = -STEPS_BEFORE_UPGRADE; i < 0; i++)
         step(i);
-    raise_level(LEVEL_SIXTH);
+    raise_level(levels.upgraded);
     for (int i = 0; i < STEPS; i++) {
-        if (i == STEPS / 4 && seed >= LEVEL_SIXTH)
-            raise_level(LEVEL_EIGHTH);
-        if (i == 3 * STEPS / 4 && seed >= LEVEL_FOURTEENTH)
-            raise_level(LEVEL_FOURTEENTH);
+        if (i == STEPS / 4 && levels.after_quarter)
+            raise_level(levels.after_quarter);
+        if (i == STEPS / 2 && levels.after_half)
+            raise_level(levels.after_half);
         step(i);
     }
     reached.saved_chunks += f.store->snapshots->totals.last_saved_chunk;
@@ -675,13 +681,14 @@ static void run_history(uint64_t from)
     store_fixture_deinit(&f);
 }
 
-#define EXPECT_REACHED(counter, floor)                                                             \
-    cr_expect_geq(reached.counter, floor, "only %" PRIu64 " of %s", reached.counter, #counter)
-
+/* One history begins at each feature level up to LEVEL_SIXTH. Two of them stay there. */
 Test(tree_snapshots, fixed_histories_reach_every_situation)
 {
-    for (uint64_t i = 0; i < LEVEL_SIXTH; i++)
-        run_history(i);
+    for (uint32_t i = 0; i < LEVEL_SIXTH; i++)
+        run_history(
+            i, (struct levels){.first = LEVEL_FIRST + i,
+                               .upgraded = i % 3 == 2 ? LEVEL_SIXTH : test_level(LEVEL_SIXTH)});
+    EXPECT_REACHED(slots_at_current_level, 3000);
     EXPECT_REACHED(comparisons, 150);
     EXPECT_REACHED(comparisons_while_sweeping, 50);
     EXPECT_REACHED(expired, 8);
@@ -701,12 +708,17 @@ Test(tree_snapshots, fixed_histories_reach_every_situation)
     EXPECT_REACHED(removals_when_full, 20);
     for (int event = 0; event < FOLLOWER_EVENTS; event++)
         EXPECT_REACHED(follower[event], 2);
+    cr_expect(reached_all());
 }
 
+/* The cluster rises to shared chunks while it has snapshots. */
 Test(tree_snapshots, fixed_histories_with_shared_chunks)
 {
-    for (uint64_t i = 0; i < 3; i++)
-        run_history(LEVEL_SIXTH + 1 + 2 * i);
+    for (uint32_t i = 0; i < 3; i++)
+        run_history(7 + 2 * i, (struct levels){.first = LEVEL_SECOND + 2 * i,
+                                               .upgraded = LEVEL_SIXTH,
+                                               .after_quarter = test_level(LEVEL_EIGHTH)});
+    EXPECT_REACHED(slots_at_current_level, 2000);
     EXPECT_REACHED(copies, 100);
     EXPECT_REACHED(with_shared_chunks, 10);
     EXPECT_REACHED(with_shared_held, 5);
@@ -715,14 +727,30 @@ Test(tree_snapshots, fixed_histories_with_shared_chunks)
     EXPECT_REACHED(refused, 30);
     for (int event = 0; event < FOLLOWER_EVENTS; event++)
         EXPECT_REACHED(follower[event], 1);
-    for (enum twin_case c = 0; c < TWIN_CASES; c++) /* tests/model/quotas.c reaches EDQUOT */
-        cr_expect(c == TWIN_EDQUOT || light_twin_count(c) > 0, "the light twin lacks case %d", c);
+    for (enum twin_case c = 0; c < TWIN_CASES; c++) {
+        char name[32];
+        snprintf(name, sizeof name, "light twin case %d", c);
+        if (c != TWIN_EDQUOT) /* tests/model/quotas.c reaches it */
+            expect_reached(name, light_twin_count(c), 1);
+    }
+    cr_expect(reached_all());
 }
 
+/* Every fourth history rises in steps. */
 Test(tree_snapshots, random_histories)
 {
     const char *histories = getenv("PAXFS_HISTORIES");
-    uint64_t first = test_seed();
-    for (uint64_t i = 0; i < (histories ? strtoull(histories, NULL, 0) : 1); i++)
-        run_history(first + i);
+    const uint32_t current = test_level(LEVEL_FOURTEENTH);
+    for (uint64_t i = 0; i < (histories ? strtoull(histories, NULL, 0) : 1); i++) {
+        const uint32_t old = LEVEL_FIRST + (uint32_t)(i / 4 % LEVEL_SIXTH);
+        run_history(test_seed() + i, i % 4 == 3
+                                         ? (struct levels){old, LEVEL_SIXTH, LEVEL_EIGHTH, current}
+                                         : (struct levels){current, current, 0, 0});
+    }
+    EXPECT_REACHED(slots_at_current_level, STEPS / 2);
+    EXPECT_REACHED(comparisons, 15);
+    EXPECT_REACHED(copies, 5);
+    EXPECT_REACHED(write_behind, 2);
+    EXPECT_REACHED(refused, 4);
+    cr_expect(reached_all());
 }

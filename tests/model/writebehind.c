@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -14,6 +15,7 @@
 #include "fs/store/claims.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/recall.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/writebehind_sim.h"
 
@@ -602,6 +604,10 @@ Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
 enum { STEPS = 4000, HISTORIES = 4, CALLERS = 6 };
 
 static struct prng prng;
+static struct {
+    uint64_t slots_at_current_level, rises;
+    uint64_t early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
+} reached;
 
 static uint32_t below(uint64_t limit)
 {
@@ -703,18 +709,56 @@ static void step_faults(void)
         sim.kill_in = 1 + below(8);
 }
 
-static void run(uint64_t seed, bool forgets, bool is_light)
+/* Every fourth history begins at an old feature level, and rises in its second half. */
+static void begin_history(uint64_t index, unsigned store_flags)
+{
+    prng = (struct prng){test_seed() + index};
+    fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", prng.state);
+    sim_begins_old = index % 4 == 2 && !sim_claims_files;
+    sim_init_with(prng.state, store_flags);
+}
+
+static bool is_old(void)
+{
+    return store_level(sim.reference.store) == LEVEL_FOURTH;
+}
+
+/* Runs step_log(), and with it the rise. */
+static void step_cluster(int number, bool forgets)
+{
+    const uint64_t slot = sim.decided;
+    if (is_old() && number >= STEPS / 2 && chance(10))
+        sim_propose_rise();
+    step_log(forgets);
+    if (store_level(sim.reference.store) >= test_level(LEVEL_FIRST))
+        reached.slots_at_current_level += sim.decided - slot;
+    reached.rises += number == STEPS - 1 && sim_begins_old && !is_old();
+}
+
+static void count_situations(void)
+{
+    reached.early += sim.seen.early;
+    reached.errors += sim.seen.errors;
+    reached.held_reads += sim.seen.held_reads;
+    reached.resent += sim.seen.resent;
+    reached.losses += sim.seen.losses;
+    reached.early_syncs += sim.seen.early_syncs;
+    reached.fetches += sim.seen.fetches;
+    reached.merged += sim.seen.merged;
+}
+
+static void run(uint64_t index, bool forgets, bool is_light)
 {
     void (*const steps[])(void) = {step_callers, step_other_host, step_daemon};
-    prng = (struct prng){seed};
-    sim_init_with(seed, is_light ? STORE_LIGHT : 0);
+    begin_history(index, is_light ? STORE_LIGHT : 0);
     for (int i = 0; i < STEPS; i++) {
         for (size_t k = 0; k < ARRAY_COUNT(steps) && !sim.is_dead; k++)
             steps[k]();
-        step_log(forgets);
+        step_cluster(i, forgets);
         step_faults();
     }
     sim_finish();
+    count_situations();
 }
 
 static void step_streams(void)
@@ -725,18 +769,17 @@ static void step_streams(void)
         step_callers();
 }
 
-static void run_streams(uint64_t seed)
+static void run_streams(uint64_t index)
 {
-    prng = (struct prng){seed};
-    sim_init(seed);
-    sim.streams[1].is_core = seed % 2;
+    begin_history(index, 0);
+    sim.streams[1].is_core = index % 2 == 0;
     for (int i = 0; i < STEPS; i++) {
         step_streams();
         if (chance(3))
             step_other_host();
         if (!sim.is_dead)
             step_daemon();
-        step_log(false);
+        step_cluster(i, false);
         if (sim.is_dead || chance(300))
             restart(SIM_KILL);
         else if (chance(100))
@@ -746,6 +789,7 @@ static void run_streams(uint64_t seed)
     sim_settle();
     sim_stream_call(1, true);
     finish_streams();
+    count_situations();
 }
 
 static uint64_t count_histories(void)
@@ -754,26 +798,31 @@ static uint64_t count_histories(void)
     return histories ? strtoull(histories, NULL, 0) : HISTORIES;
 }
 
+static void expect_levels(void)
+{
+    EXPECT_REACHED(slots_at_current_level, 1000);
+    if (!sim_claims_files)
+        EXPECT_REACHED(rises, 1);
+}
+
 static void run_all(bool forgets)
 {
-    uint64_t seed = test_seed(), count = count_histories();
-    uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0, early_syncs = 0;
-    for (uint64_t i = 0; i < count; i++) {
-        fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", seed + i);
-        run(seed + i, forgets, false);
-        early += sim.seen.early;
-        errors += sim.seen.errors;
-        held_reads += sim.seen.held_reads;
-        resent += sim.seen.resent;
-        losses += sim.seen.losses;
-        early_syncs += sim.seen.early_syncs;
-    }
-    fprintf(stderr,
-            "early=%" PRIu64 " errors=%" PRIu64 " held_reads=%" PRIu64 " resent=%" PRIu64
-            " losses=%" PRIu64 " early_syncs=%" PRIu64 "\n",
-            early, errors, held_reads, resent, losses, early_syncs);
-    if (count >= HISTORIES)
-        cr_expect(early > 100 && errors > 0 && held_reads > 0 && resent > 0, "too little happened");
+    for (uint64_t i = 0; i < count_histories(); i++)
+        run(i, forgets, false);
+    if (count_histories() < HISTORIES)
+        return;
+    for (uint64_t i = count_histories(); forgets && !reached.losses && i < 3 * count_histories();
+         i++)
+        run(i, forgets, false); /* a loss is rare */
+    expect_levels();
+    EXPECT_REACHED(early, 101);
+    EXPECT_REACHED(errors, 40);
+    EXPECT_REACHED(held_reads, 15);
+    EXPECT_REACHED(resent, 80);
+    EXPECT_REACHED(early_syncs, 2);
+    if (forgets)
+        EXPECT_REACHED(losses, 1);
+    cr_expect(reached_all());
 }
 
 Test(random, histories_lose_nothing)
@@ -783,13 +832,14 @@ Test(random, histories_lose_nothing)
 
 static void run_all_streams(void)
 {
-    uint64_t merged = 0;
-    for (uint64_t i = 0; i < count_histories(); i++) {
-        run_streams(test_seed() + i);
-        merged += sim.seen.merged;
-    }
-    fprintf(stderr, "merged=%" PRIu64 "\n", merged);
-    cr_expect(count_histories() < HISTORIES || merged > 100, "too little happened");
+    memset(&reached, 0, sizeof reached);
+    for (uint64_t i = 0; i < count_histories(); i++)
+        run_streams(i);
+    if (count_histories() < HISTORIES)
+        return;
+    expect_levels();
+    EXPECT_REACHED(merged, 101);
+    cr_expect(reached_all());
 }
 
 Test(random, buffered_writes_are_applied_once_and_in_order)
@@ -802,13 +852,15 @@ Test(random, claims_of_files_lose_nothing)
     sim_claims_files = true;
     run_all(true);
     run_all_streams(); /* which requires merged writes, and therefore claims */
-    run(test_seed(), false, true);
+    run(0, false, true);
 }
 
 Test(random, a_light_member_loses_nothing)
 {
-    run(test_seed(), false, true);
-    cr_expect(test_seed() != TEST_SEED_DEFAULT || sim.seen.fetches > 10, "too little happened");
+    run(0, false, true);
+    EXPECT_REACHED(slots_at_current_level, 500);
+    EXPECT_REACHED(fetches, 11);
+    cr_expect(reached_all());
 }
 
 Test(random, histories_with_forgotten_slots_record_every_loss)

@@ -110,8 +110,10 @@ struct sim {
 };
 
 extern struct sim sim;
-/* Set before sim_init(): the files are in the root directory, at LEVEL_FILE_CLAIMS. */
+/* Set before sim_init(): the files are in the root directory, which needs LEVEL_FILE_CLAIMS. */
 extern bool sim_claims_files;
+/* Set before sim_init(): the cluster begins at LEVEL_FOURTH, not at the current feature level. */
+extern bool sim_begins_old;
 
 void sim_check(bool condition, const char *what);
 
@@ -133,6 +135,8 @@ void sim_propose(uint32_t index, bool keeps);
 void sim_propose_other(const struct fs_command *c);
 void sim_propose_end(void);
 void sim_propose_expiry(void);
+/* Proposes the rise to the current feature level. It fails while a claim generation is open. */
+void sim_propose_rise(void);
 void sim_pass(uint64_t slot);
 void sim_decide(uint64_t slot);
 /* A new leader: the slots that have not passed are free again. */

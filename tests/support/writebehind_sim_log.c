@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
+#include "tests/support/seed.h"
 
 enum { CHECKPOINT_SLOTS = 100 };
 
@@ -21,19 +22,19 @@ void sim_check(bool condition, const char *what)
         return;
     fprintf(stderr, "FAILED: %s (slot %" PRIu64 ", call %" PRIu64 ")\n", what, sim.reference.slot,
             sim.call_count);
-    fprintf(stderr, "replay: PAXFS_SEED=0x%" PRIx64 " PAXFS_HISTORIES=1 model_writebehind\n",
-            sim.seed);
+    fprintf(stderr, "replay: PAXFS_SEED=0x%" PRIx64 " model_writebehind (history 0x%" PRIx64 ")\n",
+            test_seed(), sim.seed);
     abort();
 }
 
-bool sim_claims_files;
+bool sim_claims_files, sim_begins_old;
 
 static void begin_store(struct store_fixture *f, unsigned flags)
 {
     store_fixture_init_at_with(f, 2, LEVEL_FIRST, flags);
     store_fixture_as(f, SIM_OTHER);
-    uint32_t level = sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH;
-    store_fixture_raise(f, sim_claims_files ? LEVEL_FILE_CLAIMS : level);
+    uint32_t level = test_level(sim_claims_files ? LEVEL_FILE_CLAIMS : LEVEL_FIFTH);
+    store_fixture_raise(f, sim_begins_old ? LEVEL_FOURTH : level);
     for (int i = 0; i < SIM_DIRS; i++) {
         sim.dirs[i] = made(op_mkdir(f, FS_ROOT_INO, i ? "b" : "a", 0777));
         uint64_t home = sim_claims_files ? FS_ROOT_INO : sim.dirs[i];
@@ -111,6 +112,20 @@ void sim_propose_end(void)
     if (t)
         sim_propose_other(
             &(struct fs_command){.op = FS_END, .term = t->number, .number = t->ahead});
+}
+
+void sim_propose_rise(void)
+{
+    uint8_t ready[2 * READY_SIZE];
+    struct writer w = writer_of(ready, sizeof ready);
+    for (uint64_t node = SIM_HOST; node <= SIM_OTHER; node++) {
+        write_u64(&w, node);
+        write_u64(&w, session_find(sim.reference.store->sessions, node)->life);
+    }
+    sim_propose_other(&(struct fs_command){.op = FS_RAISE_LEVEL,
+                                           .level = test_level(LEVEL_FIFTH),
+                                           .data = ready,
+                                           .data_size = sizeof ready});
 }
 
 void sim_propose_expiry(void)
