@@ -52,7 +52,7 @@ static struct listing listings[ROUNDS], present;
 static struct tree_snapshot snapshots[ROUNDS];
 static bool has_extra[EXTRAS]; /* snapshots that come and go */
 static struct {
-    uint64_t slots_at_current_level, rises, copies;
+    uint64_t slots_at_current_level, rises, copies, backups_with_frames;
     uint64_t ahead, stale, adopted, renames, moved_dirs, linked, swept;
 } reached;
 
@@ -383,6 +383,7 @@ static void back_up(const struct tree_snapshot *base, const struct tree_snapshot
         if (below(8) == 0)
             apply_random();
     }
+    reached.backups_with_frames += tree_backup_has_frames(out);
 }
 
 static void check_restore(const struct buffer *chain, size_t count, const struct listing *wanted)
@@ -501,6 +502,7 @@ Test(tree_delta, diffs_and_backups_agree_with_full_listings)
     if (count < HISTORIES)
         return;
     EXPECT_REACHED(slots_at_current_level, 3500);
+    EXPECT_REACHED(backups_with_frames, 10);
     EXPECT_REACHED(rises, HISTORIES / 6);
     EXPECT_REACHED(copies, 100);
     EXPECT_REACHED(ahead, 25);
