@@ -10,11 +10,14 @@
  *
  * and then goes on: votes, applies, writes checkpoints, is killed, loses power again.
  *
- *   crash_node_crash [--seed S] [--histories N] [--incremental] [--log]
+ *   crash_node_crash [--seed S] [--histories N] [--levels=FIRST[-LAST]] [--log]
  *
- * Every second history is at feature level 5, with range sums and incremental snapshots; with
- * --incremental the first one is. Half of those are at feature level 6 instead, and contain each
- * snapshot command and quotas. */
+ * The index of a history chooses its feature levels (tests/support/random/cluster_history.h). One
+ * further history is at LEVEL_BEGUN, so that a new operation must be reached from its first day.
+ * The option --levels gives the levels of all histories instead. From level 5 on, there are range
+ * sums and incremental snapshots.
+ *
+ * With --levels, or with fewer histories than usual, the run has no minimums. */
 #include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
@@ -29,7 +32,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/cursor.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "base/disk.h"
@@ -38,43 +40,51 @@
 #include "node/transfer/install_note.h"
 #include "state/wal/wal.h"
 #include "tests/crash/recorder/recorder.h"
+#include "tests/support/random/cluster_history.h"
+#include "tests/support/random/operation_coverage.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/random/store_contents.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_copy.h"
-#include "tests/support/tree_snapshot_history.h"
 
+enum { HISTORIES_FULL = 24 };
 #ifdef __SANITIZE_ADDRESS__
 enum { HISTORIES = 3 }; /* it is some ten times slower */
 #else
-enum { HISTORIES = 24 };
+enum { HISTORIES = HISTORIES_FULL };
 #endif
 
 enum {
-    LIVES = 64, /* of a history: so many disks are started on */
-    SLOTS = 160,
-    SNAPSHOTS = 4,
-    MEMBERS = 3,
+    LIVES = 64,               /* of a history: so many disks are started on */
+    LIVES_WITH_EPISODES = 56, /* each takes longer, because the store is larger */
+    SLOTS_MIN = 160,
+    SNAPSHOT_INTERVAL = 40, /* slots; twice as many in a history with episodes */
+    SNAPSHOTS_MAX = DECIDED_SLOTS_MAX / SNAPSHOT_INTERVAL,
+    MEMBERS = DECIDED_FOUNDERS,
     SELF = 1,  /* node id of the host that crashes */
     OTHER = 2, /* ... of one that has all */
-    VOTES_MAX = 1200,
+    VOTES_MAX = 3000,
     AHEAD = 8, /* slots above the last decided one that are voted on */
     SEGMENT = 64 * 1024,
     DATA_SIZE_MAX = 6000,
     WAITING_MAX = 24, /* disks to be started on */
     CUTS_PER_LIFE = 4,
     ACTS_PER_LIFE = 24,
+    SLOTS_PER_MAIN_LIFE = 48, /* at most; see live_on_main_line() */
 };
 
 /* ---- what all hosts agree on ---- */
 
 static struct {
-    struct store_fixture reference; /* a host that never crashed */
-    struct command commands[SLOTS + 1];
-    uint64_t digests[SLOTS + 1][2];
+    struct history_levels levels;
+    struct decided_log log;
+    uint64_t rise; /* the slot of a rise in the middle of the history; 0: there is none */
+    uint32_t snapshot_count;
     struct {
         uint64_t slot;
         struct store_copy copy;
         struct store_fixture donor; /* the same state, for incremental transfers */
-    } snapshots[SNAPSHOTS];
+    } snapshots[SNAPSHOTS_MAX];
 } cluster;
 
 /* ---- what one host said and was told, for one disk ---- */
@@ -115,16 +125,30 @@ static struct world {
 
     struct disk *disk; /* the one at hand */
     struct model *m;
+    uint64_t learns_through; /* the last slot that is decided in this life */
     struct node node;
     struct wal *wal;
     int lock; /* -1: it does not run */
     bool is_starting, is_committing, acts_in_checkpoint;
+    bool can_tear;    /* the log is syncing a batch of several sectors */
+    bool follows_cut; /* no start has completed on the disk since its power cut */
     bool is_to_die; /* somewhere in what follows the process is killed */
 } world;
 
-static uint64_t started, cuts_in_starts, killed, quarantined, installed, checkpoints, compacted;
-static uint64_t patched; /* installed snapshots that were incremental */
-static bool shows_log, is_incremental;
+static struct {
+    uint64_t starts, kills, starts_in_quarantine, checkpoints, compactions;
+    uint64_t cuts_in_starts, cuts_while_running;
+    uint64_t installs, incremental_installs, installs_across_rise;
+    /* The rest counts the first start after each power cut, and the slots that it has replayed. */
+    uint64_t torn_writes;
+    uint64_t slots_at_current_level, slots_at_old_levels;
+    uint64_t cuts_before_rise; /* the rise is among the slots that are voted on */
+    uint64_t cuts_after_rise;  /* the rise is decided, but in no checkpoint */
+    uint64_t cuts_with[CONTENT_COUNT];
+    struct operation_coverage operations;
+} reached;
+
+static bool shows_log;
 
 #ifdef __SANITIZE_ADDRESS__
 /* A host that is killed in the middle of something leaves what it had allocated for it. */
@@ -138,8 +162,9 @@ const char *__asan_default_options(void)
 
 static void print_replay(void)
 {
-    fprintf(stderr, "replay: crash_node_crash --seed 0x%" PRIx64 " --histories 1%s --log\n",
-            world.seed, is_incremental ? " --incremental" : "");
+    fprintf(stderr,
+            "replay: crash_node_crash --seed 0x%" PRIx64 " --histories 1 --levels=%u-%u --log\n",
+            world.seed, cluster.levels.first, cluster.levels.last);
 }
 
 #define CHECK(condition, ...)                                                                      \
@@ -162,113 +187,53 @@ static void on_signal(int number)
 
 /* ---- the cluster ---- */
 
-static void begin_members(struct store_fixture *f)
+static struct command *command_of(uint64_t slot)
 {
-    store_fixture_begin_members(f, MEMBERS);
+    return &cluster.log.slots[slot].command;
 }
 
-/* The next command of the history, as it travels. */
-static void make_command(uint64_t slot, const struct fs_command *c)
+static void add_snapshot(struct decided_log *log)
 {
-    static uint8_t bytes[COMMAND_SIZE_MAX];
-    struct store_fixture *f = &cluster.reference;
-    size_t size = fs_command_encode(c, bytes, sizeof bytes);
-    uint8_t *copy = malloc(size);
-    ASSERT(size > 0 && copy);
-    memcpy(copy, bytes, size);
-    bool is_open = c->op == FS_SESSION_OPEN;
-    cluster.commands[slot] = (struct command){.refs = 1,
-                                              .size = (uint32_t)size,
-                                              .node = f->node,
-                                              .epoch = is_open ? 0 : f->epoch,
-                                              .sequence = is_open ? 0 : ++f->sequence,
-                                              .low = f->sequence,
-                                              .bytes = copy};
+    uint32_t i = cluster.snapshot_count++;
+    ASSERT(i < SNAPSHOTS_MAX);
+    cluster.snapshots[i].slot = log->last;
+    cluster.snapshots[i].copy = store_copy_of(log->reference.store);
+    store_fixture_init_blank(&cluster.snapshots[i].donor);
+    store_fixture_install(&cluster.snapshots[i].donor, &log->reference);
 }
 
-static uint64_t history_seed;
-
-/* The small seeds in tests/mutants/storage/seeds keep their histories. */
-static bool has_tree_snapshots(void)
+static void on_decided(struct decided_log *log)
 {
-    return is_incremental && history_seed > UINT32_MAX && history_seed % 4 < 2;
+    uint64_t interval = SNAPSHOT_INTERVAL * (cluster_history_has_episodes(cluster.levels) ? 2 : 1);
+    if (log->last % interval == 0)
+        add_snapshot(log);
 }
 
-/* Every member has opened a session with the incarnation 1. */
-static struct fs_command raise_level(void)
+static void cluster_init(uint64_t seed, struct history_levels levels)
 {
-    static uint8_t ready[MEMBERS * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint64_t node = 1; node <= MEMBERS; node++) {
-        write_u64(&w, node);
-        write_u64(&w, 1);
-    }
-    uint32_t level = has_tree_snapshots() ? LEVEL_SIXTH : LEVEL_FIFTH;
-    return (struct fs_command){
-        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready};
-}
-
-static void decide(uint64_t slot, struct tree_snapshot_history *h)
-{
-    struct store_fixture *f = &cluster.reference;
-    struct fs_command c = {.op = FS_SESSION_OPEN, .nonce = 1};
-    uint64_t sessions = is_incremental ? MEMBERS : 1;
-    if (slot <= sessions) {
-        f->node = SELF + sessions - slot;
-    } else if (is_incremental && slot == sessions + 1) {
-        c = raise_level();
-    } else if (has_tree_snapshots() && h->prelude_left == 0 && slot % 10 == 0) {
-        c = fs_history_next_quota(&h->base);
-    } else {
-        c = has_tree_snapshots() ? tree_snapshot_history_next(h) : fs_history_next(&h->base);
-        c.data_size = c.data_size > DATA_SIZE_MAX ? c.data_size % DATA_SIZE_MAX : c.data_size;
-    }
-    make_command(slot, &c);
-    struct store_applied applied = store_fixture_apply_bytes(f, &cluster.commands[slot]);
-    ASSERT(applied.verdict == SESSION_NEW);
-    if (slot <= sessions)
-        f->epoch = applied.outcome.epoch;
-    else if (c.op == FS_RAISE_LEVEL)
-        ASSERT(applied.outcome.error == 0);
-    else if (has_tree_snapshots())
-        tree_snapshot_history_note(h, &c, &applied.outcome);
-    else
-        fs_history_note(&h->base, &applied.outcome);
-    struct store_digest digest = store_fixture_digest(f);
-    memcpy(cluster.digests[slot], digest.digest, sizeof digest.digest);
-}
-
-static void cluster_init(struct prng *p)
-{
-    static struct tree_snapshot_history h;
-    tree_snapshot_history_init(&h, prng_next(p));
-    tree_snapshot_history_add_prelude(&h);
-    store_fixture_init_blank(&cluster.reference);
-    begin_members(&cluster.reference);
-    cluster.reference.node = SELF;
-    struct store_digest digest = store_fixture_digest(&cluster.reference);
-    memcpy(cluster.digests[0], digest.digest, sizeof digest.digest);
-    for (uint64_t slot = 1; slot <= SLOTS; slot++) {
-        decide(slot, &h);
-        if (slot % (SLOTS / SNAPSHOTS) != 0)
-            continue;
-        uint64_t i = slot / (SLOTS / SNAPSHOTS) - 1;
-        cluster.snapshots[i].slot = slot;
-        cluster.snapshots[i].copy = store_copy_of(cluster.reference.store);
-        store_fixture_init_blank(&cluster.snapshots[i].donor);
-        store_fixture_install(&cluster.snapshots[i].donor, &cluster.reference);
-    }
+    const struct history_plan plan = {seed, levels, SLOTS_MIN, DATA_SIZE_MAX};
+    if (levels.last == LEVEL_BEGUN)
+        setenv("PAXFS_UNFINISHED", "1", 1);
+    cluster.levels = levels;
+    cluster.snapshot_count = 0;
+    decided_log_init(&cluster.log);
+    cluster.log.on_slot = on_decided;
+    cluster.rise = cluster_history_decide(&cluster.log, &plan);
 }
 
 static void cluster_deinit(void)
 {
-    for (int i = 0; i < SNAPSHOTS; i++) {
+    for (uint32_t i = 0; i < cluster.snapshot_count; i++) {
         store_copy_free(&cluster.snapshots[i].copy);
         store_fixture_deinit(&cluster.snapshots[i].donor);
     }
-    for (int i = 1; i <= SLOTS; i++)
-        free((void *)(uintptr_t)cluster.commands[i].bytes);
-    store_fixture_deinit(&cluster.reference);
+    decided_log_deinit(&cluster.log);
+}
+
+/* The rise lies in the slots above @after, up to @last. */
+static bool has_rise(uint64_t after, uint64_t last)
+{
+    return after < cluster.rise && cluster.rise <= last;
 }
 
 /* ---- disks ---- */
@@ -289,11 +254,18 @@ static struct disk *disk_new(struct world *w, const struct model *m)
 }
 
 /* A disk as the power would leave it if it were cut now. */
-static void keep_cut(struct world *w)
+static struct disk *cut_power(struct world *w)
 {
     struct disk *d = disk_new(w, w->m);
     recorder_crash(&w->cuts, d->dir);
-    cuts_in_starts += w->is_starting;
+    reached.cuts_in_starts += w->is_starting;
+    reached.cuts_while_running += !w->is_starting;
+    return d;
+}
+
+static void keep_cut(struct world *w)
+{
+    struct disk *d = cut_power(w);
     if (w->waiting_count == WAITING_MAX) {
         uint64_t i = prng_below(&w->cuts, WAITING_MAX);
         remove_disk(w->waiting[i]);
@@ -304,12 +276,23 @@ static void keep_cut(struct world *w)
 
 static uint64_t check_store(struct world *w);
 
+/* The inverse of the chance of a cut before an operation. A start has so many operations that it
+ * takes most cuts of a history without episodes, but the stored seeds depend on those odds. */
+static uint64_t cut_odds(const struct world *w)
+{
+    if (!cluster_history_has_episodes(cluster.levels))
+        return w->is_starting ? 30 : 80;
+    if (w->can_tear)
+        return 3;
+    return w->is_starting ? 480 : 240;
+}
+
 /* Ahead of each operation on the disk. A name that is not yet durable is what goes wrong most. */
 static void on_operation(void *context)
 {
     struct world *w = context;
     uint64_t weight = recorder_names_in_doubt() ? 4 : 1;
-    if (w->cuts_left && prng_below(&w->cuts, w->is_starting ? 30 : 80) < weight) {
+    if (w->cuts_left && prng_below(&w->cuts, cut_odds(w)) < weight) {
         w->cuts_left--;
         keep_cut(w);
     }
@@ -366,7 +349,7 @@ static int start_host(struct world *w, char *error, size_t error_size)
 
 struct said {
     uint64_t promised, decided;
-    const struct vote *last[SLOTS + 1]; /* by slot */
+    const struct vote *last[DECIDED_SLOTS_MAX + 1]; /* by slot */
 };
 
 static void said_through(const struct model *m, uint32_t count, struct said *s)
@@ -387,7 +370,7 @@ static void said_through(const struct model *m, uint32_t count, struct said *s)
 
 static bool is_vote(const struct pvalue *p, const struct vote *v)
 {
-    const struct command *c = &cluster.commands[v->value];
+    const struct command *c = command_of(v->value);
     return p->ballot.round == v->round && p->time_ns == store_fixture_time(v->value) &&
            p->command->size == c->size && p->command->sequence == c->sequence &&
            memcmp(p->command->bytes, c->bytes, c->size) == 0;
@@ -399,7 +382,7 @@ static bool remembers(const struct node *n, const struct said *s, uint64_t appli
     if (n->recovered.promised.round != s->promised || n->recovered.decided_through != s->decided)
         return false;
     uint32_t at = 0;
-    for (uint64_t slot = applied + 1; slot <= SLOTS; slot++) {
+    for (uint64_t slot = applied + 1; slot <= cluster.log.last; slot++) {
         const struct pvalue *p = at < n->accepted->count ? &n->accepted->pvalues[at] : NULL;
         bool has = p && p->slot == slot;
         if (has != (s->last[slot] != NULL) || (has && !is_vote(p, s->last[slot])))
@@ -462,9 +445,28 @@ static uint64_t check_store(struct world *w)
     uint64_t slot = store_read_slot(reader);
     store_read_end(reader);
     store_reader_free(reader);
-    CHECK(slot <= SLOTS && memcmp(digest.digest, cluster.digests[slot], sizeof digest.digest) == 0,
+    CHECK(slot <= cluster.log.last &&
+              memcmp(digest.digest, cluster.log.slots[slot].digest, sizeof digest.digest) == 0,
           "another state than all others have at slot %" PRIu64, slot);
     return slot;
+}
+
+/* The host has started after a power cut, and has the right state. */
+static void count_recovery(const struct node *n)
+{
+    uint64_t checkpoint = n->heritage.applied, applied = store_applied(n->host.store);
+    unsigned contents = cluster.log.slots[checkpoint].contents;
+    for (uint64_t slot = checkpoint + 1; slot <= applied; slot++) {
+        const struct decided_slot *replayed = &cluster.log.slots[slot];
+        contents |= replayed->contents;
+        operation_coverage_add(&reached.operations, replayed);
+        reached.slots_at_current_level += replayed->level >= LEVEL_FINISHED;
+        reached.slots_at_old_levels += replayed->level < LEVEL_FINISHED;
+    }
+    store_contents_count(reached.cuts_with, contents);
+    reached.torn_writes += n->recovered.torn_bytes > 0;
+    reached.cuts_after_rise += has_rise(checkpoint, applied);
+    reached.cuts_before_rise += has_rise(applied, applied + AHEAD);
 }
 
 static void check_host(struct world *w)
@@ -485,7 +487,10 @@ static void check_host(struct world *w)
     m->round = n->recovered.promised.round;
     m->decided = m->kept = applied;
     m->installing = 0;
-    quarantined += n->host.is_quarantined;
+    reached.starts_in_quarantine += n->host.is_quarantined;
+    if (w->follows_cut && !n->host.is_quarantined)
+        count_recovery(n);
+    w->follows_cut = false;
 }
 
 /* ---- what a host does; false: it was killed in the middle ---- */
@@ -499,7 +504,11 @@ static bool went_well(int rc, const char *what)
 static bool sync_log(struct world *w)
 {
     uint32_t count = w->m->count;
-    if (!went_well(wal_sync(w->wal), "sync"))
+    for (uint32_t i = w->m->synced; i < count; i++)
+        w->can_tear |= command_of(w->m->votes[i].value)->size > 1024;
+    int rc = wal_sync(w->wal);
+    w->can_tear = false;
+    if (!went_well(rc, "sync"))
         return false;
     w->m->synced = count;
     return true;
@@ -516,8 +525,7 @@ static bool append(struct world *w, enum vote_kind kind, uint64_t slot, uint32_t
     struct ballot ballot = {m->round, OTHER};
     struct persist record = {.kind = kinds[kind], .ballot = ballot, .slot = slot};
     if (kind == VOTE_ACCEPT || kind == VOTE_DECISION)
-        record.pvalue =
-            (struct pvalue){ballot, slot, store_fixture_time(value), &cluster.commands[value]};
+        record.pvalue = (struct pvalue){ballot, slot, store_fixture_time(value), command_of(value)};
     return went_well(wal_append(w->wal, &record), "append");
 }
 
@@ -530,9 +538,10 @@ static bool act_promise(struct world *w)
 static bool act_vote(struct world *w)
 {
     uint64_t slot = w->m->decided + 1 + prng_below(&w->p, AHEAD);
-    if (slot > SLOTS)
+    if (slot > cluster.log.last)
         return true;
-    uint32_t value = (uint32_t)(prng_below(&w->p, 8) ? slot : 1 + prng_below(&w->p, SLOTS));
+    uint32_t value =
+        (uint32_t)(prng_below(&w->p, 8) ? slot : 1 + prng_below(&w->p, cluster.log.last));
     return append(w, VOTE_ACCEPT, slot, value);
 }
 
@@ -550,7 +559,7 @@ static bool act_learn(struct world *w)
 {
     struct model *m = w->m;
     uint64_t last = m->decided + 1 + prng_below(&w->p, AHEAD);
-    last = last > SLOTS ? SLOTS : last;
+    last = last > w->learns_through ? w->learns_through : last;
     if (w->node.host.is_quarantined || m->count + 2 * AHEAD > VOTES_MAX || last == m->decided)
         return true;
     for (uint64_t slot = m->decided + 1; slot <= last; slot++)
@@ -567,8 +576,8 @@ static bool apply_through(struct world *w, struct store *s, uint64_t last)
         return false;
     for (uint64_t slot = store_applied(s) + 1; slot <= last; slot++) {
         struct store_applied applied;
-        int rc = store_apply(s, slot, store_fixture_time(slot), &cluster.commands[slot], &applied,
-                             NULL, NULL);
+        int rc =
+            store_apply(s, slot, store_fixture_time(slot), command_of(slot), &applied, NULL, NULL);
         if (!went_well(rc, "apply")) {
             store_abort(s);
             return false;
@@ -638,7 +647,7 @@ static bool act_checkpoint(struct world *w)
     if (!went_well(rc ? rc : finished, "finish a checkpoint"))
         return false;
     w->m->kept = slot;
-    checkpoints++;
+    reached.checkpoints++;
     return true;
 }
 
@@ -682,7 +691,7 @@ static bool exchange(struct world *w, struct store_import **i)
     w->m->kept = settled;
     store_import_end(*i);
     *i = NULL;
-    compacted++;
+    reached.compactions++;
     return true;
 }
 
@@ -850,7 +859,7 @@ static bool receive(struct world *w, const struct store_copy *copy, struct store
     snapshot_receive_free(t.r);
     diff_donor_close(t.donor);
     sem_destroy(&t.woken);
-    patched += t.is_installed && t.is_diff;
+    reached.incremental_installs += t.is_installed && t.is_diff;
     CHECK(t.is_installed || recorder_has_stopped(), "not installed: %s", view.last_error);
     return t.is_installed;
 }
@@ -860,15 +869,17 @@ static bool act_install(struct world *w)
 {
     struct model *m = w->m;
     uint64_t i = 0;
-    while (i < SNAPSHOTS && cluster.snapshots[i].slot <= m->decided)
+    while (i < cluster.snapshot_count && cluster.snapshots[i].slot <= m->decided)
         i++;
-    if (i == SNAPSHOTS)
+    if (i == cluster.snapshot_count)
         return true;
+    uint64_t before = store_applied(w->node.host.store);
     uint64_t slot = m->installing = cluster.snapshots[i].slot;
     if (!receive(w, &cluster.snapshots[i].copy, cluster.snapshots[i].donor.store))
         return false;
     m->decided = m->kept = slot;
-    installed++;
+    reached.installs++;
+    reached.installs_across_rise += has_rise(before, slot);
     if (!went_well(wal_collect(w->wal, slot), "collect"))
         return false;
     if (!w->node.host.is_quarantined)
@@ -907,7 +918,7 @@ static bool act(struct world *w)
     } acts[] = {{act_vote, 20},   {sync_log, 14},      {act_learn, 12},  {act_apply, 12},
                 {act_promise, 3}, {act_checkpoint, 8}, {act_collect, 6}, {act_prepare, 4},
                 {act_install, 2}, {act_quarantine, 1}, {act_compact, 2}};
-    if (is_incremental && prng_below(&w->p, 10) == 0)
+    if (cluster.levels.last >= LEVEL_FIFTH && prng_below(&w->p, 10) == 0)
         return prng_below(&w->p, 2) ? act_sums(w) : act_install(w);
     unsigned total = 0, i = 0;
     for (size_t k = 0; k < ARRAY_COUNT(acts); k++)
@@ -931,27 +942,34 @@ static void start(struct world *w)
         CHECK(recorder_has_stopped(), "it does not start: %d %s", rc, error);
         stop_host(w);
         recorder_stop_at(0);
-        killed++;
+        reached.kills++;
     }
     w->is_starting = w->is_to_die = false;
-    started++;
+    reached.starts++;
     check_host(w);
+}
+
+static void use_disk(struct world *w, struct disk *d)
+{
+    w->follows_cut = w->numbers > 1; /* only the first disk is new */
+    w->disk = d;
+    w->m = &d->model;
+    w->cuts_left = CUTS_PER_LIFE;
+    w->learns_through = cluster.log.last;
+    recorder_begin(d->dir);
+    recorder_watch(on_operation, w);
 }
 
 static void live(struct world *w, struct disk *d)
 {
-    w->disk = d;
-    w->m = &d->model;
-    w->cuts_left = CUTS_PER_LIFE;
-    recorder_begin(d->dir);
-    recorder_watch(on_operation, w);
+    use_disk(w, d);
     for (uint64_t lives = 1 + prng_below(&w->p, 2); lives > 0; lives--) {
         start(w);
         w->is_to_die = prng_below(&w->p, 2) == 0;
         bool goes_on = true;
         for (int i = 0; goes_on && i < ACTS_PER_LIFE; i++)
             goes_on = act(w);
-        killed += recorder_has_stopped();
+        reached.kills += recorder_has_stopped();
         w->is_to_die = false;
         stop_host(w);
         recorder_stop_at(0);
@@ -959,11 +977,52 @@ static void live(struct world *w, struct disk *d)
     recorder_end();
 }
 
-static void run_history(uint64_t seed)
+/* Random lives skip most slots by installing snapshots, and do not reach the end of a long history.
+ * So one line of lives learns all slots in order. Each life puts only the slots of the previous one
+ * into a checkpoint, and ends in a power cut. Every slot is therefore replayed after a power cut,
+ * and random lives branch off everywhere. One life ends in the slot before the rise.
+ *
+ * Returns the disk for the next life, or NULL after the last one. */
+static struct disk *live_on_main_line(struct world *w, struct disk *d)
+{
+    struct disk *next = NULL;
+    use_disk(w, d);
+    start(w);
+    uint64_t from = w->m->decided, goal = from + 1 + prng_below(&w->p, SLOTS_PER_MAIN_LIFE);
+    if (has_rise(from + 1, goal))
+        goal = cluster.rise - 1;
+    if (goal < w->learns_through)
+        w->learns_through = goal;
+    if (from < w->learns_through) {
+        (void)act_checkpoint(w);
+        while (w->m->decided < w->learns_through) {
+            ASSERT(w->m->count + 2 * AHEAD <= VOTES_MAX); /* or act_learn() does nothing */
+            (void)act_learn(w);
+            (void)act_beside(w);
+        }
+        (void)sync_log(w);
+        next = cut_power(w);
+    }
+    stop_host(w);
+    recorder_end();
+    remove_disk(d);
+    return next;
+}
+
+static void live_on_random_disk(struct world *w)
+{
+    uint64_t i = prng_below(&w->p, w->waiting_count);
+    struct disk *d = w->waiting[i];
+    w->waiting[i] = w->waiting[--w->waiting_count];
+    live(w, d);
+    remove_disk(d);
+}
+
+static void run_history(uint64_t seed, struct history_levels levels)
 {
     struct world *w = &world;
     memset(w, 0, sizeof *w);
-    w->seed = history_seed = seed;
+    w->seed = seed;
     w->p.state = seed;
     w->cuts.state = ~seed;
     w->lock = -1;
@@ -972,18 +1031,20 @@ static void run_history(uint64_t seed)
         parent = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
     snprintf(w->top, sizeof w->top, "%s/paxfs-crash.XXXXXX", parent);
     ASSERT(mkdtemp(w->top) != NULL);
-    cluster_init(&w->p);
+    cluster_init(prng_next(&w->p), levels);
     static const struct model nothing;
     struct disk *first = disk_new(w, &nothing);
     int rc = mkdir(first->dir, 0700);
     ASSERT(rc == 0);
-    w->waiting[w->waiting_count++] = first;
-    for (int life = 0; life < LIVES && w->waiting_count > 0; life++) {
-        uint64_t i = prng_below(&w->p, w->waiting_count);
-        struct disk *d = w->waiting[i];
-        w->waiting[i] = w->waiting[--w->waiting_count];
-        live(w, d);
-        remove_disk(d);
+    struct disk *main_line = cluster_history_has_episodes(levels) ? first : NULL;
+    int lives = main_line ? LIVES_WITH_EPISODES : LIVES;
+    if (!main_line)
+        w->waiting[w->waiting_count++] = first;
+    for (int life = 0; main_line || (life < lives && w->waiting_count > 0); life++) {
+        if (main_line && (life % 3 == 0 || life >= lives || w->waiting_count == 0))
+            main_line = live_on_main_line(w, main_line);
+        else
+            live_on_random_disk(w);
     }
     while (w->waiting_count > 0)
         remove_disk(w->waiting[--w->waiting_count]);
@@ -991,14 +1052,51 @@ static void run_history(uint64_t seed)
     cluster_deinit();
 }
 
+static bool has_reached_minimums(uint64_t histories)
+{
+    operation_coverage_expect(&reached.operations);
+    if (histories < HISTORIES_FULL)
+        return reached_all();
+    bool is_mostly_current = test_level(LEVEL_FIRST) == level_known();
+    EXPECT_REACHED(starts, 600);
+    EXPECT_REACHED(kills, 400);
+    EXPECT_REACHED(cuts_in_starts, 400);
+    EXPECT_REACHED(cuts_while_running, 600);
+    EXPECT_REACHED(starts_in_quarantine, 20);
+    EXPECT_REACHED(checkpoints, 600);
+    EXPECT_REACHED(compactions, 120);
+    EXPECT_REACHED(installs, 250);
+    EXPECT_REACHED(incremental_installs, 100);
+    EXPECT_REACHED(installs_across_rise, 3);
+    EXPECT_REACHED(torn_writes, 3);
+    EXPECT_REACHED(slots_at_current_level, is_mostly_current ? 3000 : 500);
+    EXPECT_REACHED(slots_at_old_levels, 900);
+    EXPECT_REACHED(cuts_before_rise, 2);
+    EXPECT_REACHED(cuts_after_rise, 2);
+    store_contents_expect(reached.cuts_with, is_mostly_current ? 30 : 4);
+    return reached_all();
+}
+
+/* FIRST, or FIRST-LAST. */
+static struct history_levels parse_levels(const char *text)
+{
+    char *end;
+    uint32_t first = (uint32_t)strtoul(text, &end, 10);
+    uint32_t last = *end == '-' ? (uint32_t)strtoul(end + 1, NULL, 10) : first;
+    ASSERT(LEVEL_FIRST <= first && first <= last && last <= LEVEL_BEGUN);
+    return (struct history_levels){first, last};
+}
+
 int main(int argc, char **argv)
 {
+    static const char levels_option[] = "--levels=";
     uint64_t seed = test_seed(), histories = HISTORIES;
+    struct history_levels given = {0, 0};
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--log") == 0)
             shows_log = true;
-        else if (strcmp(argv[i], "--incremental") == 0)
-            is_incremental = true;
+        else if (strncmp(argv[i], levels_option, strlen(levels_option)) == 0)
+            given = parse_levels(argv[i] + strlen(levels_option));
         else if (i + 1 < argc && strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[++i], NULL, 0);
         else if (i + 1 < argc && strcmp(argv[i], "--histories") == 0)
@@ -1014,12 +1112,10 @@ int main(int argc, char **argv)
     signal(SIGBUS, on_signal);
     recorder_hide_log(!shows_log);
     disk_hook = on_disk_step;
-    for (uint64_t i = 0; i < histories; i++, is_incremental = !is_incremental)
-        run_history(seed + i);
-    printf("started %" PRIu64 " killed %" PRIu64 " cut while starting %" PRIu64
-           " checkpoints %" PRIu64 " snapshots %" PRIu64 " (incremental %" PRIu64
-           ") compactions %" PRIu64 " in quarantine %" PRIu64 "\n",
-           started, killed, cuts_in_starts, checkpoints, installed, patched, compacted,
-           quarantined);
-    return 0;
+    for (uint64_t i = 0; i < histories; i++)
+        run_history(seed + i, given.last ? given : cluster_history_levels(i));
+    if (given.last || histories < HISTORIES)
+        return 0;
+    run_history(seed + histories, (struct history_levels){LEVEL_BEGUN, LEVEL_BEGUN});
+    return has_reached_minimums(histories) ? 0 : 1;
 }
