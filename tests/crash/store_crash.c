@@ -3,10 +3,14 @@
  * some version it had meanwhile, or is as it was at the checkpoint. What is opened must be the
  * checkpoint, exactly. Then the same again while the log is replayed.
  *
- *   store_crash [--seed S] [--rounds N] */
+ *   store_crash [--seed S] [--rounds N]
+ *
+ * The index of a history chooses its feature levels (tests/support/random/cluster_history.h). With
+ * fewer rounds than usual, the run has no minimums. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +21,11 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/level.h"
+#include "base/prng.h"
 #include "fs/store/records/state.h"
-#include "tests/support/fs_history.h"
+#include "tests/support/random/cluster_history.h"
+#include "tests/support/random/reached.h"
+#include "tests/support/random/store_contents.h"
 #include "tests/support/seed.h"
 #include "tests/support/stub_copy.h"
 
@@ -28,6 +35,9 @@ enum {
     ROUNDS = 32,
     IMAGES_PER_ROUND = 6,
     COMMANDS_PER_BATCH = 3,
+    COMMANDS_PER_REPLAYED_BATCH = 4, /* so that a replay writes other pages */
+    SLOTS_MIN = 240,
+    SLOTS_AROUND_CHECKPOINT = 30, /* at least, on each side */
 };
 
 /* A file's content at some moment. */
@@ -43,7 +53,20 @@ struct expected {
     struct version checkpoint; /* the file */
 };
 
-static uint64_t seed, images;
+static uint64_t seed;
+
+/* The history of the present round. */
+static struct decided_log decided;
+static uint64_t rise; /* the slot of a rise in the middle of it; 0: there is none */
+
+static struct {
+    uint64_t histories, images, light_images;
+    uint64_t torn_images; /* equal to none of the versions of the file */
+    uint64_t cuts_in_checkpoints, cuts_after_installs;
+    uint64_t cuts_after_rise; /* the rise is replayed */
+    uint64_t cuts_with[CONTENT_COUNT];
+    uint64_t slots_at_current_level, slots_at_old_levels; /* that were replayed */
+} reached;
 
 static struct version version_of(const char *dir, const char *name)
 {
@@ -86,17 +109,56 @@ static struct expected expect(struct store_fixture *f)
     return e;
 }
 
-static void commit_batches(struct store_fixture *f, struct fs_history *h, uint64_t batches)
+/* Applies the next slots up to @last, or to the end of the history. */
+static void commit_through(struct store_fixture *f, uint64_t last, uint64_t batch_size)
 {
-    for (uint64_t b = 0; b < batches; b++) {
+    last = last < decided.last ? last : decided.last;
+    while (f->slot < last) {
         store_fixture_begin(f);
-        for (int i = 0; i < COMMANDS_PER_BATCH; i++) {
-            struct fs_command c = fs_history_next(h);
-            struct fs_outcome o = store_fixture_apply(f, &c);
-            fs_history_note(h, &o);
-        }
+        for (uint64_t i = 0; i < batch_size && f->slot < last; i++)
+            (void)store_fixture_apply_bytes(f, &decided.slots[f->slot + 1].command);
         store_fixture_commit(f);
     }
+}
+
+static void commit_batches(struct store_fixture *f, uint64_t batches)
+{
+    commit_through(f, f->slot + batches * COMMANDS_PER_BATCH, COMMANDS_PER_BATCH);
+}
+
+static void init_at_slot_0(struct store_fixture *f, unsigned flags)
+{
+    store_fixture_init_with(f, flags);
+    store_fixture_begin_members(f, DECIDED_FOUNDERS);
+}
+
+/* Decides the next history, and returns the slot for its checkpoint. That lies just before the rise
+ * if there is one. Otherwise the histories take turns to prefer a state with each content, because
+ * some contents last only for a few slots. */
+static uint64_t begin_history(struct prng *prng)
+{
+    uint64_t index = reached.histories++, slot = 0;
+    const struct history_plan plan = {prng_next(prng), cluster_history_levels(index), SLOTS_MIN,
+                                      UINT32_MAX};
+    decided_log_init(&decided);
+    rise = cluster_history_decide(&decided, &plan);
+    if (rise)
+        return rise - 1 - prng_below(prng, 3 * COMMANDS_PER_REPLAYED_BATCH);
+    for (int attempt = 0; attempt < 1000; attempt++) {
+        slot =
+            SLOTS_AROUND_CHECKPOINT + prng_below(prng, decided.last - 2 * SLOTS_AROUND_CHECKPOINT);
+        if (decided.slots[slot].contents >> index % CONTENT_COUNT & 1)
+            break;
+    }
+    return slot;
+}
+
+static bool is_among(struct version v, const struct version *versions, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (versions[i].size == v.size && memcmp(versions[i].bytes, v.bytes, v.size) == 0)
+            return true;
+    return false;
 }
 
 /* Each page from one of the versions; the file is as long as one of them. */
@@ -114,6 +176,7 @@ static struct version mix(struct prng *prng, const struct version *versions, siz
     }
     size_t shortest = versions[0].size;
     mixed.size = prng_below(prng, 2) ? size : shortest;
+    reached.torn_images += !is_among(mixed, versions, count);
     return mixed;
 }
 
@@ -129,6 +192,7 @@ static void open_image(struct store_fixture *f, const struct version *image,
                        const struct expected *expected, uint64_t round)
 {
     memset(f, 0, sizeof *f);
+    f->flags = expected->flags;
     snprintf(f->dir, sizeof f->dir, "/tmp/paxfs-crash.XXXXXX");
     ASSERT(mkdtemp(f->dir) != NULL);
     char path[128], data[64];
@@ -151,7 +215,23 @@ static void open_image(struct store_fixture *f, const struct version *image,
         fail("a record is damaged", round);
     if (memcmp(&kept, &expected->digest, sizeof kept) || memcmp(&is, &kept, sizeof is))
         fail("another state than the checkpoint's", round);
-    images++;
+    reached.images++;
+    reached.light_images += (f->flags & STORE_LIGHT) != 0;
+    store_contents_count(reached.cuts_with, decided.slots[f->slot].contents);
+}
+
+/* The replay of the slots above @checkpoint must have led to the state of the other hosts. */
+static void check_replay(struct store_fixture *f, uint64_t checkpoint, uint64_t round)
+{
+    struct store_digest is = store_fixture_digest(f);
+    bool is_light = f->flags & STORE_LIGHT; /* its digest covers stubs instead of data */
+    if (!is_light && memcmp(is.digest, decided.slots[f->slot].digest, sizeof is.digest))
+        fail("the replay has led to a different state", round);
+    for (uint64_t slot = checkpoint + 1; slot <= f->slot; slot++) {
+        reached.slots_at_current_level += decided.slots[slot].level == level_known();
+        reached.slots_at_old_levels += decided.slots[slot].level < level_known();
+        reached.cuts_after_rise += slot == rise;
+    }
 }
 
 /* Cut the power while a restarted store replays its log: again the same checkpoint. */
@@ -159,14 +239,12 @@ static void crash_in_replay(struct store_fixture *f, const struct version *image
                             const struct expected *expected, struct prng *prng, uint64_t round)
 {
     struct version versions[VERSIONS] = {*image};
-    static struct fs_history h;
-    fs_history_init(&h, prng_next(prng));
-    /* The kernel's replay would bring the same commands; to the pages any will do. */
-    store_fixture_session(f, 50, prng_next(prng));
     for (size_t i = 1; i < VERSIONS; i++) {
-        commit_batches(f, &h, 1 + prng_below(prng, 6));
+        uint64_t slots = (1 + prng_below(prng, 6)) * COMMANDS_PER_REPLAYED_BATCH;
+        commit_through(f, f->slot + slots, COMMANDS_PER_REPLAYED_BATCH);
         versions[i] = data_of(f);
     }
+    check_replay(f, expected->digest.slot, round);
     struct version second = mix(prng, versions, VERSIONS);
     struct store_fixture again;
     open_image(&again, &second, expected, round);
@@ -206,16 +284,17 @@ static bool second_checkpoint(struct store_fixture *f, const char *step)
     disk_hook = cut;
     ASSERT(store_checkpoint_finish(f->store, c) == -EIO);
     disk_hook = NULL;
+    reached.cuts_in_checkpoints++;
     return strcmp(step, "sync-dir") == 0;
 }
 
 /* @f becomes a store that got its state from another one, at the moment of the install. */
-static void init_installed(struct store_fixture *f, struct fs_history *h, bool is_light)
+static void init_installed(struct store_fixture *f, uint64_t slot, bool is_light)
 {
     struct store_fixture donor;
-    store_fixture_init_at(&donor, 3, LEVEL_FIRST);
-    commit_batches(&donor, h, 20);
-    store_fixture_init_at_with(f, 3, LEVEL_FIRST, is_light ? STORE_LIGHT : 0);
+    init_at_slot_0(&donor, 0);
+    commit_through(&donor, slot, COMMANDS_PER_BATCH);
+    init_at_slot_0(f, is_light ? STORE_LIGHT : 0);
     if (is_light)
         stub_copy_transfer(f, &donor);
     else
@@ -226,15 +305,13 @@ static void init_installed(struct store_fixture *f, struct fs_history *h, bool i
 /* As after a checkpoint, so after an install. */
 static void run_install_round(uint64_t round, bool is_light)
 {
-    static struct fs_history h;
     struct prng prng = {seed + round * 7919 + 1};
     struct store_fixture f;
-    fs_history_init(&h, prng_next(&prng));
-    init_installed(&f, &h, is_light);
+    init_installed(&f, begin_history(&prng), is_light);
     struct expected expected = expect(&f);
     struct version versions[VERSIONS] = {data_of(&f)};
     for (size_t i = 1; i < VERSIONS; i++) {
-        commit_batches(&f, &h, 1 + prng_below(&prng, 10));
+        commit_batches(&f, 1 + prng_below(&prng, 10));
         versions[i] = data_of(&f);
     }
     for (int i = 0; i < IMAGES_PER_ROUND; i++)
@@ -243,26 +320,22 @@ static void run_install_round(uint64_t round, bool is_light)
         free(versions[i].bytes);
     free(expected.checkpoint.bytes);
     store_fixture_deinit(&f);
+    decided_log_deinit(&decided);
+    reached.cuts_after_installs += IMAGES_PER_ROUND;
 }
 
 static void run_round(uint64_t round)
 {
     static const char *const steps[] = {NULL, "write", "rename", "sync-dir"};
-    static struct fs_history h;
     struct prng prng = {seed + round * 7919};
     struct store_fixture f;
-    if (round % 2) { /* with bodies (fs/store/records/body.h) */
-        store_fixture_init_at(&f, 1, LEVEL_FIRST);
-        store_fixture_raise(&f, LEVEL_FIFTH);
-    } else {
-        store_fixture_init_at(&f, 0, LEVEL_FIRST);
-    }
-    fs_history_init(&h, prng_next(&prng));
+    uint64_t checkpoint = begin_history(&prng);
+    init_at_slot_0(&f, 0);
     for (uint64_t i = prng_below(&prng, 3); i > 0; i--) { /* some life before */
-        commit_batches(&f, &h, 10 + prng_below(&prng, 20));
+        commit_through(&f, f.slot + prng_below(&prng, checkpoint - f.slot), COMMANDS_PER_BATCH);
         store_fixture_checkpoint(&f);
     }
-    commit_batches(&f, &h, 10);
+    commit_through(&f, checkpoint, COMMANDS_PER_BATCH);
     store_fixture_checkpoint(&f);
     struct expected first = expect(&f), second = {.checkpoint = {NULL, 0}};
 
@@ -270,7 +343,7 @@ static void run_round(uint64_t round)
     bool is_second_there = false;
     struct version versions[VERSIONS] = {data_of(&f)};
     for (size_t i = 1; i < VERSIONS; i++) {
-        commit_batches(&f, &h, 1 + prng_below(&prng, 10));
+        commit_batches(&f, 1 + prng_below(&prng, 10));
         if (i == 2 && step) {
             struct store_digest digest = store_fixture_digest(&f);
             is_second_there = second_checkpoint(&f, step);
@@ -292,6 +365,23 @@ static void run_round(uint64_t round)
     free(first.checkpoint.bytes);
     free(second.checkpoint.bytes);
     store_fixture_deinit(&f);
+    decided_log_deinit(&decided);
+}
+
+static bool has_reached_minimums(void)
+{
+    bool is_mostly_current = test_level(LEVEL_FIRST) == level_known();
+    EXPECT_REACHED(images, 160);
+    EXPECT_REACHED(torn_images, 160);
+    EXPECT_REACHED(light_images, 16);
+    EXPECT_REACHED(cuts_in_checkpoints, 6);
+    EXPECT_REACHED(cuts_after_installs, 24);
+    EXPECT_REACHED(cuts_after_rise, 12);
+    EXPECT_REACHED(slots_at_current_level, is_mostly_current ? 2400 : 400);
+    EXPECT_REACHED(slots_at_old_levels, 900);
+    if (is_mostly_current) /* the old levels lack some contents */
+        store_contents_expect(reached.cuts_with, 4);
+    return reached_all();
 }
 
 int main(int argc, char **argv)
@@ -306,6 +396,9 @@ int main(int argc, char **argv)
     }
     printf("seed=0x%" PRIx64 " rounds=%" PRIu64 "\n", seed, rounds);
     fflush(stdout);
+    /* Reusing the memory of the stores and the images saves page faults. */
+    mallopt(M_MMAP_THRESHOLD, 32 * 1024 * 1024);
+    mallopt(M_TRIM_THRESHOLD, 1024 * 1024 * 1024);
     for (uint64_t round = 0; round < rounds; round++) {
         if (round % 4 == 3)
             run_install_round(round, false);
@@ -314,6 +407,5 @@ int main(int argc, char **argv)
         if (round % 8 == 3)
             run_install_round(round, true);
     }
-    printf("images=%" PRIu64 "\n", images);
-    return 0;
+    return rounds < ROUNDS || has_reached_minimums() ? 0 : 1;
 }
