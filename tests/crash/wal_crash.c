@@ -5,7 +5,9 @@
  * At some operation the power fails, or the process alone dies; what comes back has any subset of
  * the sectors written since the last sync. Then the log is opened (and may crash in that, too). It
  * must hold what some prefix of the appended records gives: at least all that was synced or
- * recovered, nothing that was never appended, and never be called damaged. */
+ * recovered, nothing that was never appended, and never be called damaged.
+ *
+ * With fewer histories than usual, the run has no minimums. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,8 +17,10 @@
 #include "base/prng.h"
 #include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 
+enum { HISTORIES = 800 };
 enum { RECORDS_MAX = 600, SLOTS = 200, LIVES = 8, SEGMENT_SIZE = 32 * 1024, SIZE_MAX_BYTES = 3000 };
 
 enum act_kind { ACT_PROMISE, ACT_ACCEPT, ACT_DECISION, ACT_DECIDED, ACT_COLLECT, ACT_GIVE_UP };
@@ -48,7 +52,11 @@ struct world {
     struct wal_summaries summaries; /* kept even across power cuts, so that more starts use them */
 };
 
-static uint64_t images, recoveries_cut, opened, torn;
+static struct {
+    uint64_t power_cuts, kills, recoveries_cut, torn_writes;
+    uint64_t unsynced_lost, unsynced_kept; /* recoveries that lack, or have, unsynced records */
+    uint64_t collections, segments_given_up;
+} reached;
 
 #define CHECK(world, condition, ...)                                                               \
     do {                                                                                           \
@@ -158,6 +166,8 @@ static void check_recovered(struct world *w, const struct wal_recovered *recover
     for (uint32_t count = w->act_count + 1; count-- > w->synced;) {
         state_of(w, count, &s);
         if (log_is(w, recovered, &s)) {
+            reached.unsynced_lost += count < w->act_count;
+            reached.unsynced_kept += count > w->synced;
             w->act_count = count;
             w->synced = count;
             return;
@@ -211,8 +221,10 @@ static int give_up(struct world *w, struct act *a)
 {
     struct wal_bound none = {0};
     uint64_t keep = a->value % 4 ? 1 + a->slot / 2 : 0;
+    uint64_t before = w->wal->state.collected;
     int rc = wal_bound(w->wal, &none, a->slot, keep);
     a->slot = w->wal->state.collected;
+    reached.segments_given_up += a->slot > before;
     return rc;
 }
 
@@ -238,6 +250,7 @@ static int perform(struct world *w, struct act *a)
         record.kind = PERSIST_DECIDED;
         break;
     case ACT_COLLECT:
+        reached.collections++;
         return wal_collect(w->wal, a->slot);
     case ACT_GIVE_UP:
         return give_up(w, a);
@@ -283,15 +296,17 @@ static void lose_power(struct world *w)
     struct memdisk *after = memdisk_crash(w->disk, &w->p);
     memdisk_free(w->disk);
     w->disk = after;
-    images++;
+    reached.power_cuts++;
 }
 
 static void crash(struct world *w)
 {
-    if (prng_below(&w->p, 4) == 0)
+    if (prng_below(&w->p, 4) == 0) {
         memdisk_kill(w->disk);
-    else
+        reached.kills++;
+    } else {
         lose_power(w);
+    }
 }
 
 static void schedule_death(struct world *w, uint64_t within)
@@ -309,15 +324,14 @@ static void recover(struct world *w)
         if (is_cut)
             schedule_death(w, 8);
         int rc = open_log(w, &recovered, error, sizeof error);
-        opened++;
         if (rc == 0)
             break;
         CHECK(w, is_cut && rc == -EIO, "wal_open: %d %s", rc, error);
-        recoveries_cut++;
+        reached.recoveries_cut++;
         crash(w);
     }
     memdisk_die_at(w->disk, 0);
-    torn += recovered.torn_bytes > 0;
+    reached.torn_writes += recovered.torn_bytes > 0;
     check_recovered(w, &recovered);
 }
 
@@ -344,9 +358,22 @@ static const uint64_t found_seeds[] = {
     0xbeedab91a732846a, /* a torn batch was made whole by what a crash left of the next one */
 };
 
+static bool has_reached_minimums(void)
+{
+    EXPECT_REACHED(power_cuts, 2000);
+    EXPECT_REACHED(kills, 700);
+    EXPECT_REACHED(recoveries_cut, 1000);
+    EXPECT_REACHED(torn_writes, 40);
+    EXPECT_REACHED(unsynced_lost, 1000);
+    EXPECT_REACHED(unsynced_kept, 350);
+    EXPECT_REACHED(collections, 1500);
+    EXPECT_REACHED(segments_given_up, 60);
+    return reached_all();
+}
+
 int main(int argc, char **argv)
 {
-    uint64_t seed = test_seed(), histories = 800;
+    uint64_t seed = test_seed(), histories = HISTORIES;
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);
@@ -359,7 +386,5 @@ int main(int argc, char **argv)
         run_history(found_seeds[i]);
     for (uint64_t i = 0; i < histories; i++)
         run_history(seed + i);
-    printf("opened %" PRIu64 " images %" PRIu64 " torn %" PRIu64 " recoveries cut %" PRIu64 "\n",
-           opened, images, torn, recoveries_cut);
-    return 0;
+    return histories < HISTORIES || has_reached_minimums() ? 0 : 1;
 }
