@@ -311,6 +311,19 @@ Test(apply_lock, are_limited_to_8192_per_file)
     expect_limit_of_one_file(test_level(LEVEL_FOURTH), 8192);
 }
 
+/* A revoked lock keeps its record, so the lock that revokes it needs room for another. */
+Test(apply_lock, of_a_silent_host_fill_the_limit_until_that_host_is_fenced)
+{
+    store_fixture_require(&f, LEVEL_SEVENTH);
+    fill(file, 8192);
+    store_fixture_as(&f, 2);
+    cr_assert_eq(op_expire(&f, 1, f.hosts[1].epoch, UINT64_MAX).error, 0);
+    cr_expect_eq(lock_byte(2, file, 0, X).error, ENOLCK);
+    struct fs_command fence = {.op = FS_FENCE, .node = 1, .name = "n01", .name_size = 3};
+    cr_assert_eq(store_fixture_apply(&f, &fence).error, 0);
+    cr_expect_eq(lock_byte(2, file, 0, X).verdict, FS_LOCK_GRANTED);
+}
+
 Test(apply_lock, are_limited_to_1024_per_file_at_the_third_level)
 {
     expect_limit_of_one_file(LEVEL_THIRD, 1024);
