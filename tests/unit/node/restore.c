@@ -259,22 +259,38 @@ Test(restore, interrupted_anywhere_it_starts_no_daemon_and_can_be_run_again, .ti
     store_close(open_restored());
 }
 
+static uint32_t steps, is_full_after;
+
 static int no_room(const char *step, const char *path)
 {
     (void)path;
-    /* A backup with frames is loaded through LMDB, after a check of the free space. */
+    /* A backup with frames is loaded through LMDB, which checks the free space for each batch. */
     const char *failing = store_level(donor.store) < LEVEL_EIGHTH ? "append" : "room";
-    return strcmp(step, failing) == 0 ? -ENOSPC : 0;
+    return strcmp(step, failing) == 0 && steps++ >= is_full_after ? -ENOSPC : 0;
+}
+
+/* The loader commits a batch after each 4 MiB, so this backup has three. */
+static void enlarge_backup(void)
+{
+    uint64_t ino = made(op_create(&donor, ROOT, "large", 0644, 0));
+    for (uint64_t offset = 0; offset < 9 * MIB; offset += sizeof data)
+        op_write(&donor, ino, offset, data, sizeof data, 0);
+    close(file);
+    file = backup_of(&donor, store_applied(donor.store));
 }
 
 Test(restore, a_full_disk_is_said_and_nothing_is_left_on_it)
 {
+    enlarge_backup();
     disk_hook = no_room;
-    cr_expect_eq(run(), -ENOSPC);
-    cr_expect(strstr(error, "free some space"), "%s", error);
-    cr_expect_not(has_file(state, "restoring"));
-    cr_expect_not(has_file(state, "store.1"));
-    cr_expect_not(has_file(state, "store.2"));
+    for (is_full_after = 0; is_full_after < 3; is_full_after++) {
+        steps = 0;
+        cr_assert_eq(run(), -ENOSPC, "after %u steps", is_full_after);
+        cr_expect(strstr(error, "free some space"), "%s", error);
+        cr_expect_not(has_file(state, "restoring"));
+        cr_expect_not(has_file(state, "store.1"));
+        cr_expect_not(has_file(state, "store.2"));
+    }
     disk_hook = NULL;
     cr_expect_eq(run(), 0, "%s", error);
 }
