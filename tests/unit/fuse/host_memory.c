@@ -146,20 +146,38 @@ Test(host_memory, losing_the_lock_fences_writes_to_the_sqlite_wal)
     close(log);
 }
 
-Test(host_memory, the_old_sqlite_wal_stays_unwritable_after_another_host_took_the_database)
+/* The session expires, and another host takes over the lock at @place of the shared memory. */
+static void expect_unwritable_after_takeover(const char *memory_name, off_t place,
+                                             const char *data_name)
 {
     local_backend_require(backend, LEVEL_SEVENTH);
-    int memory = make("a.db-shm"), log = make("a.db-wal");
-    cr_assert_eq(share(memory), 0);
+    int memory = make(memory_name), data = make(data_name);
+    cr_assert_eq(share_at(memory, place), 0);
     struct fs_command take = {.op = FS_LOCK, .ino = ino_of(memory)};
     take.lock = (struct fs_lock){
         .owner = 7, .handle = 7, .id = 1, .end = LOCK_END_MAX, .flags = FS_LOCK_EXCLUSIVE};
     cr_assert_eq(local_backend_expire(backend, &take).verdict, FS_LOCK_GRANTED);
-    cr_expect(write(log, "x", 1) < 0 && errno == EIO);
+    cr_expect(write(data, "x", 1) < 0 && errno == EIO);
     close(memory);
     close(make("other")); /* waits for the end of the fence */
-    cr_expect(write(log, "x", 1) < 0 && errno == EIO);
-    close(log);
+    cr_expect(write(data, "x", 1) < 0 && errno == EIO);
+    close(data);
+}
+
+Test(host_memory, the_old_sqlite_wal_stays_unwritable_after_another_host_took_the_database)
+{
+    expect_unwritable_after_takeover("a.db-shm", PLACE, "a.db-wal");
+}
+
+Test(host_memory, the_old_lmdb_data_stays_unwritable_after_another_host_took_its_directory)
+{
+    cr_assert_eq(mkdir("db", 0755), 0);
+    expect_unwritable_after_takeover("db/lock.mdb", 0, "db/data.mdb");
+}
+
+Test(host_memory, the_old_lmdb_data_stays_unwritable_after_another_host_took_its_file)
+{
+    expect_unwritable_after_takeover("a.mdb-lock", 0, "a.mdb");
 }
 
 Test(host_memory, losing_the_lock_fences_writes_to_the_lmdb_data)
