@@ -1057,7 +1057,7 @@ static bool has_reached_minimums(uint64_t histories)
     operation_coverage_expect(&reached.operations);
     if (histories < HISTORIES_FULL)
         return reached_all();
-    bool is_mostly_current = test_level(LEVEL_FIRST) == level_known();
+    bool is_mostly_current = !tests_oldest_levels();
     EXPECT_REACHED(starts, 600);
     EXPECT_REACHED(kills, 400);
     EXPECT_REACHED(cuts_in_starts, 400);

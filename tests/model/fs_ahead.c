@@ -261,7 +261,7 @@ static void run(uint32_t first, uint32_t last)
         uint64_t slot = f.slot;
         uint32_t level = store_level(f.store);
         step();
-        reached.slots_at_current_level += level >= test_level(LEVEL_FIRST) ? f.slot - slot : 0;
+        reached.slots_at_current_level += level == level_known() ? f.slot - slot : 0;
         if (level < last && i % (STEPS / 6) == 0) {
             yield();
             raise_level(level < LEVEL_SIXTH ? level + 1 : last);
@@ -272,7 +272,8 @@ static void run(uint32_t first, uint32_t last)
     send_all();
     compare(0);
     cr_expect(store_fixture_is_sound(&f), REPLAY, seed);
-    EXPECT_REACHED(slots_at_current_level, STEPS / 8);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, STEPS / 8);
     EXPECT_REACHED(buffered, STEPS / 40 + 1);
     EXPECT_REACHED(snapshots, 8);
     if (last >= LEVEL_FIFTEENTH) {

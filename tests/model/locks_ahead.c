@@ -45,7 +45,7 @@ static struct buffered {
 
 static bool is_current_level(void)
 {
-    return store_level(f.store) >= test_level(LEVEL_FIRST);
+    return store_level(f.store) == level_known();
 }
 
 static bool is_claimer_fenced(void)
@@ -431,9 +431,11 @@ Test(locks_ahead, match_synchronous_execution)
     for (uint64_t i = HISTORIES;
          has_fences && i < 10 && reached.buffered_beside_fence < BESIDE_FENCE_MIN; i++)
         run_history(i);
-    EXPECT_REACHED(slots_at_current_level, STEPS);
+    if (!tests_oldest_levels()) {
+        EXPECT_REACHED(slots_at_current_level, STEPS);
+        EXPECT_REACHED(buffered_at_current_level, 190);
+    }
     EXPECT_REACHED(buffered, HISTORIES * STEPS / 16 + 1);
-    EXPECT_REACHED(buffered_at_current_level, 190);
     EXPECT_REACHED(refused, 25);
     EXPECT_REACHED(expiries_with_changes, 3);
     if (has_fences) {

@@ -445,7 +445,7 @@ static void step(void)
 static void record(void *context, uint64_t slot, const struct command *command)
 {
     (void)context;
-    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
+    reached.slots_at_current_level += store_level(f.store) == level_known();
     CHECK(slot < ARRAY_COUNT(history), "");
     history[slot] = malloc(sizeof *command + command->size);
     *history[slot] = *command;
@@ -553,7 +553,8 @@ Test(quotas, are_exact_in_random_histories)
         return;
     for (; reached.recalled == 0 && history_index < 3 * count; history_index++) /* it is rare */
         run_history();
-    EXPECT_REACHED(slots_at_current_level, 3000);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 3000);
     EXPECT_REACHED(rises, 4);
     EXPECT_REACHED(buffered_under_limit, 50);
     EXPECT_REACHED(refused, 100);

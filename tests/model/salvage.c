@@ -497,7 +497,7 @@ static void run_history(uint32_t level, size_t count)
         recovered += result.count;
     }
     CHECK(recovered > ROUNDS * truth.count / 3, "/");
-    reached.slots_at_current_level += level >= test_level(LEVEL_FIRST) ? source.slot : 0;
+    reached.slots_at_current_level += level == level_known() ? source.slot : 0;
     end();
 }
 
@@ -515,7 +515,8 @@ static void run_histories(uint32_t level, bool is_whole, size_t count)
     EXPECT_REACHED(refused_by_restore, 10);
     EXPECT_REACHED(partial_salvages, 10);
     if (level >= LEVEL_EIGHTH) {
-        EXPECT_REACHED(slots_at_current_level, 200);
+        if (!tests_oldest_levels())
+            EXPECT_REACHED(slots_at_current_level, 200);
         EXPECT_REACHED(confined_damages, 6);
     } else if (count > 1) {
         EXPECT_REACHED(mixed_chains, 1);

@@ -440,7 +440,7 @@ static void copy_files(size_t count)
 static void count_slot(const struct command *command, const struct store_applied *applied)
 {
     (void)command, (void)applied;
-    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
+    reached.slots_at_current_level += store_level(f.store) == level_known();
 }
 
 static void rise_to_current_level(void)
@@ -501,7 +501,8 @@ Test(tree_delta, diffs_and_backups_agree_with_full_listings)
         clear(&listings[i]);
     if (count < HISTORIES)
         return;
-    EXPECT_REACHED(slots_at_current_level, 3500);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 3500);
     EXPECT_REACHED(backups_with_frames, 10);
     EXPECT_REACHED(rises, HISTORIES / 6);
     EXPECT_REACHED(copies, 100);

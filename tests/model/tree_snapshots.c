@@ -116,7 +116,7 @@ static struct fs_outcome submit(uint64_t node, struct fs_command c)
     struct command command;
     struct fs_outcome outcome = begin_slot(node, &c, &command);
     store_fixture_commit(&f);
-    reached.slots_at_current_level += store_level(f.store) >= test_level(LEVEL_FIRST);
+    reached.slots_at_current_level += store_level(f.store) == level_known();
     f.hosts[node].sequence = command.sequence;
     if (c.op == FS_SESSION_OPEN)
         f.hosts[node].epoch = outcome.epoch;
@@ -533,16 +533,10 @@ static bool write_behind(uint64_t node, const struct fs_command *c)
 
 static void raise_level(uint32_t level)
 {
-    uint8_t ready[FIXTURE_HOSTS * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
+    for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++)
         end_generation(node, below(2));
-        write_u64(&w, node);
-        write_u64(&w, session_find(f.store->sessions, node)->life);
-    }
-    (void)submit(
-        1, (struct fs_command){
-               .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready});
+    struct ready_list ready;
+    (void)submit(1, raise_level_command(f.store, level, &ready));
     CHECK(store_level(f.store) == level, "the feature level did not rise");
     (void)submit(1, (struct fs_command){.op = FS_WORK_AHEAD, .flags = FS_WORK_ON});
 }
@@ -688,7 +682,8 @@ Test(tree_snapshots, fixed_histories_reach_every_situation)
         run_history(
             i, (struct levels){.first = LEVEL_FIRST + i,
                                .upgraded = i % 3 == 2 ? LEVEL_SIXTH : test_level(LEVEL_SIXTH)});
-    EXPECT_REACHED(slots_at_current_level, 3000);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 3000);
     EXPECT_REACHED(comparisons, 150);
     EXPECT_REACHED(comparisons_while_sweeping, 50);
     EXPECT_REACHED(expired, 8);
@@ -718,7 +713,8 @@ Test(tree_snapshots, fixed_histories_with_shared_chunks)
         run_history(7 + 2 * i, (struct levels){.first = LEVEL_SECOND + 2 * i,
                                                .upgraded = LEVEL_SIXTH,
                                                .after_quarter = test_level(LEVEL_EIGHTH)});
-    EXPECT_REACHED(slots_at_current_level, 2000);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 2000);
     EXPECT_REACHED(copies, 100);
     EXPECT_REACHED(with_shared_chunks, 10);
     EXPECT_REACHED(with_shared_held, 5);
@@ -747,7 +743,8 @@ Test(tree_snapshots, random_histories)
                                          ? (struct levels){old, LEVEL_SIXTH, LEVEL_EIGHTH, current}
                                          : (struct levels){current, current, 0, 0});
     }
-    EXPECT_REACHED(slots_at_current_level, STEPS / 2);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, STEPS / 2);
     EXPECT_REACHED(comparisons, 15);
     EXPECT_REACHED(copies, 5);
     EXPECT_REACHED(write_behind, 2);

@@ -730,7 +730,7 @@ static void step_cluster(int number, bool forgets)
     if (is_old() && number >= STEPS / 2 && chance(10))
         sim_propose_rise();
     step_log(forgets);
-    if (store_level(sim.reference.store) >= test_level(LEVEL_FIRST))
+    if (store_level(sim.reference.store) == level_known())
         reached.slots_at_current_level += sim.decided - slot;
     reached.rises += number == STEPS - 1 && sim_begins_old && !is_old();
 }
@@ -800,7 +800,8 @@ static uint64_t count_histories(void)
 
 static void expect_levels(void)
 {
-    EXPECT_REACHED(slots_at_current_level, 1000);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 1000);
     if (!sim_claims_files)
         EXPECT_REACHED(rises, 1);
 }
@@ -857,9 +858,12 @@ Test(random, claims_of_files_lose_nothing)
 
 Test(random, a_light_member_loses_nothing)
 {
-    run(0, false, true);
-    EXPECT_REACHED(slots_at_current_level, 500);
-    EXPECT_REACHED(fetches, 11);
+    enum { FETCHES_MIN = 11, LIGHT_HISTORIES_MAX = 8 };
+    for (uint64_t i = 0; i < LIGHT_HISTORIES_MAX && reached.fetches < FETCHES_MIN; i++)
+        run(4 * i, false, true); /* none of these begins at an old feature level */
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, 500);
+    EXPECT_REACHED(fetches, FETCHES_MIN);
     cr_expect(reached_all());
 }
 

@@ -232,14 +232,10 @@ void local_backend_require(struct local_backend *b, uint32_t level)
 {
     if (level == LEVEL_FIRST || store_level(b->store) >= level)
         return;
-    uint8_t ready[2 * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint64_t node = LOCAL_NODE; node <= FOREIGN_NODE; node++) {
-        write_u64(&w, node);
-        write_u64(&w, node); /* the incarnation; see session_open_for() */
-    }
-    const struct fs_command raise = {
-        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready};
+    struct ready_list ready;
+    pthread_mutex_lock(&b->apply_lock);
+    const struct fs_command raise = raise_level_command(b->store, level, &ready);
+    pthread_mutex_unlock(&b->apply_lock);
     ASSERT(local_backend_apply(b, &raise).error == 0);
     if (level < LEVEL_THIRD)
         return;

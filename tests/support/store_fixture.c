@@ -19,9 +19,14 @@
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 
+bool tests_oldest_levels(void)
+{
+    return getenv("PAXFS_OLDEST_LEVELS") != NULL;
+}
+
 uint32_t test_level(uint32_t oldest)
 {
-    return getenv("PAXFS_OLDEST_LEVELS") ? oldest : level_known();
+    return tests_oldest_levels() ? oldest : level_known();
 }
 
 uint64_t store_fixture_time(uint64_t slot)
@@ -264,16 +269,25 @@ void store_fixture_as(struct store_fixture *f, uint64_t node)
     f->sequence = f->hosts[node].sequence;
 }
 
+struct fs_command raise_level_command(struct store *s, uint32_t level, struct ready_list *ready)
+{
+    struct writer w = writer_of(ready->bytes, sizeof ready->bytes);
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        uint64_t node = s->membership.members[i].node;
+        const struct session *session = node ? session_find(s->sessions, node) : NULL;
+        if (!session)
+            continue;
+        write_u64(&w, node);
+        write_u64(&w, session->life);
+    }
+    return (struct fs_command){
+        .op = FS_RAISE_LEVEL, .level = level, .data = ready->bytes, .data_size = (uint32_t)w.size};
+}
+
 void store_fixture_raise(struct store_fixture *f, uint32_t level)
 {
-    uint8_t ready[SESSIONS_MAX * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (size_t i = 0; i < SESSIONS_MAX; i++) {
-        write_u64(&w, f->store->sessions->sessions[i].node);
-        write_u64(&w, f->store->sessions->sessions[i].life);
-    }
-    struct fs_command c = {
-        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready};
+    struct ready_list ready;
+    struct fs_command c = raise_level_command(f->store, level, &ready);
     struct fs_outcome outcome = store_fixture_apply(f, &c);
     ASSERT(outcome.error == 0);
     if (level < LEVEL_THIRD)

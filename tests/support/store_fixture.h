@@ -36,9 +36,19 @@ struct store_fixture {
     void (*on_commit)(void);
 };
 
+/* True in the suite `oldest-levels`. Only there may a test lower its minimums for level_known(). */
+bool tests_oldest_levels(void);
 /* The feature level for a test that is valid from the feature level @oldest on. It is the one that
  * users run, except in the suite `oldest-levels`, which repeats the test at @oldest. */
 uint32_t test_level(uint32_t oldest);
+
+struct ready_list {
+    uint8_t bytes[MEMBERS_MAX * READY_SIZE];
+};
+
+/* Returns an FS_RAISE_LEVEL for which each member of @s with a session is ready. Its data is in
+ * @ready. */
+struct fs_command raise_level_command(struct store *s, uint32_t level, struct ready_list *ready);
 
 /* A new store in a new directory, with the members 1..@count, at test_level(LEVEL_FIRST). The
  * fixture acts as node 1. @flags are enum store_flags. */

@@ -116,16 +116,9 @@ void sim_propose_end(void)
 
 void sim_propose_rise(void)
 {
-    uint8_t ready[2 * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint64_t node = SIM_HOST; node <= SIM_OTHER; node++) {
-        write_u64(&w, node);
-        write_u64(&w, session_find(sim.reference.store->sessions, node)->life);
-    }
-    sim_propose_other(&(struct fs_command){.op = FS_RAISE_LEVEL,
-                                           .level = test_level(LEVEL_FIFTH),
-                                           .data = ready,
-                                           .data_size = sizeof ready});
+    struct ready_list ready;
+    struct fs_command c = raise_level_command(sim.reference.store, test_level(LEVEL_FIFTH), &ready);
+    sim_propose_other(&c);
 }
 
 void sim_propose_expiry(void)

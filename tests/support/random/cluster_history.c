@@ -11,7 +11,7 @@ struct history_levels cluster_history_levels(uint64_t index)
 {
     const uint32_t rising[] = {level_known() - 1, LEVEL_FIRST, LEVEL_FIFTH, LEVEL_EIGHTH};
     const uint32_t staying[] = {LEVEL_FIFTH,   LEVEL_FIRST, LEVEL_SIXTH,
-                                LEVEL_TWELFTH, LEVEL_FIFTH, LEVEL_FIRST};
+                                LEVEL_TWELFTH, LEVEL_FIFTH, LEVEL_SEVENTH};
     if (index % 6 == 1)
         return (struct history_levels){rising[index / 6 % ARRAY_COUNT(rising)], level_known()};
     uint32_t oldest = LEVEL_SIXTH + (uint32_t)(index % (LEVEL_FINISHED - LEVEL_SIXTH));
@@ -88,21 +88,12 @@ static void open_sessions(struct generator *g, uint64_t count)
         decided_log_append(g->log, node, &(struct fs_command){.op = FS_SESSION_OPEN, .nonce = 1});
 }
 
-/* Returns the slot of the rise. Every member has a session of its incarnation 1. */
+/* Returns the slot of the rise. */
 static uint64_t raise_level(struct generator *g, uint32_t level)
 {
-    const struct membership *m = &g->log->reference.store->membership;
-    uint8_t ready[MEMBERS_MAX * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (m->members[i].node == 0)
-            continue;
-        write_u64(&w, m->members[i].node);
-        write_u64(&w, 1);
-    }
     bool had_snapshots = has_snapshots(g);
-    struct fs_command c = {
-        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = (uint32_t)w.size};
+    struct ready_list ready;
+    struct fs_command c = raise_level_command(g->log->reference.store, level, &ready);
     int error = decided_log_append(g->log, AUTHOR, &c).error;
     ASSERT(error == 0);
     uint64_t slot = g->log->last;

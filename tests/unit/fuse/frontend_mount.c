@@ -59,6 +59,13 @@ static void stop(void)
 
 TestSuite(frontend_mount, .fini = stop, .timeout = 300);
 
+Test(frontend_mount, the_default_backend_is_at_the_current_level)
+{
+    start_in(&at_once);
+    cr_expect_eq(store_level(local_backend_store(backend)),
+                 getenv("PAXFS_OLDEST_LEVELS") ? LEVEL_FIRST : level_known());
+}
+
 static void write_whole(const char *path, const char *text)
 {
     int fd = open(path, O_CREAT | O_TRUNC | O_WRONLY, 0644);

@@ -25,6 +25,11 @@ static void teardown(void)
 
 TestSuite(store, .init = setup, .fini = teardown);
 
+Test(store, the_default_fixture_is_at_the_current_level)
+{
+    cr_expect_eq(store_level(f.store), getenv("PAXFS_OLDEST_LEVELS") ? LEVEL_FIRST : level_known());
+}
+
 Test(store, a_new_one_holds_an_empty_root)
 {
     struct fs_attr root = store_fixture_attr(&f, ROOT);
