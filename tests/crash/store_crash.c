@@ -58,6 +58,8 @@ static uint64_t seed;
 /* The history of the present round. */
 static struct decided_log decided;
 static uint64_t rise; /* the slot of a rise in the middle of it; 0: there is none */
+/* The digest of a light store after each slot from the checkpoint on. Only in a light round. */
+static uint64_t light_digests[DECIDED_SLOTS_MAX + 1][2];
 
 static struct {
     uint64_t histories, images, light_images;
@@ -224,8 +226,9 @@ static void open_image(struct store_fixture *f, const struct version *image,
 static void check_replay(struct store_fixture *f, uint64_t checkpoint, uint64_t round)
 {
     struct store_digest is = store_fixture_digest(f);
-    bool is_light = f->flags & STORE_LIGHT; /* its digest covers stubs instead of data */
-    if (!is_light && memcmp(is.digest, decided.slots[f->slot].digest, sizeof is.digest))
+    const uint64_t *expected =
+        f->flags & STORE_LIGHT ? light_digests[f->slot] : decided.slots[f->slot].digest;
+    if (memcmp(is.digest, expected, sizeof is.digest))
         fail("the replay has led to a different state", round);
     for (uint64_t slot = checkpoint + 1; slot <= f->slot; slot++) {
         reached.slots_at_current_level += decided.slots[slot].level == level_known();
@@ -302,12 +305,27 @@ static void init_installed(struct store_fixture *f, uint64_t slot, bool is_light
     store_fixture_deinit(&donor);
 }
 
+/* Applies the whole history to a light store that never crashes. */
+static void record_light_digests(uint64_t checkpoint)
+{
+    struct store_fixture f;
+    init_at_slot_0(&f, STORE_LIGHT);
+    for (uint64_t slot = checkpoint; slot <= decided.last; slot++) {
+        commit_through(&f, slot, DECIDED_SLOTS_MAX);
+        struct store_digest digest = store_fixture_digest(&f);
+        memcpy(light_digests[slot], digest.digest, sizeof digest.digest);
+    }
+    store_fixture_deinit(&f);
+}
+
 /* As after a checkpoint, so after an install. */
 static void run_install_round(uint64_t round, bool is_light)
 {
     struct prng prng = {seed + round * 7919 + 1};
     struct store_fixture f;
     init_installed(&f, begin_history(&prng), is_light);
+    if (is_light)
+        record_light_digests(f.slot);
     struct expected expected = expect(&f);
     struct version versions[VERSIONS] = {data_of(&f)};
     for (size_t i = 1; i < VERSIONS; i++) {
@@ -370,7 +388,7 @@ static void run_round(uint64_t round)
 
 static bool has_reached_minimums(void)
 {
-    bool is_mostly_current = test_level(LEVEL_FIRST) == level_known();
+    bool is_mostly_current = !tests_oldest_levels();
     EXPECT_REACHED(images, 160);
     EXPECT_REACHED(torn_images, 160);
     EXPECT_REACHED(light_images, 16);
