@@ -13,7 +13,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/cursor.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/records/state.h"
@@ -62,6 +61,7 @@ static struct {
     uint64_t slots_at_current_level, full, refused_by_claims, write_behind, member_changes;
     uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings;
     uint64_t shared_chunks, unshared_chunks, marks, file_claims;
+    uint64_t tight_copies; /* their clones fit only as references */
 } reached;
 
 static uint64_t time_of(uint64_t slot)
@@ -98,7 +98,7 @@ static struct store_applied apply_last(struct store_fixture *f)
 {
     struct command command = command_of(&slots[slot_count]);
     results[slot_count] = store_fixture_apply_bytes(f, &command);
-    reached.slots_at_current_level += level >= test_level(LEVEL_FIRST);
+    reached.slots_at_current_level += level == level_known();
     return results[slot_count];
 }
 
@@ -354,18 +354,24 @@ static void release_as(struct store_fixture *f, struct model *m, struct fs_histo
         command(f, m, h, node, c);
 }
 
+/* Many files have too little data to share. */
+static void fill_source(struct store_fixture *f, struct model *m, struct fs_history *h,
+                        uint64_t node, const struct fs_command *copy)
+{
+    struct fs_command fill = {.op = FS_WRITE, .ino = copy->from_ino, .offset = copy->from_offset};
+    fill.data = h->data;
+    fill.data_size = CHUNK_SIZE;
+    command(f, m, h, node, fill);
+}
+
 static void one_copy(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
     struct fs_command c;
     uint64_t node = 1 + prng_below(&h->prng, NODES);
     if (!model_choose_copy(m, &h->prng, &c))
         return;
-    if (prng_below(&h->prng, 4) == 0) { /* many files have too little data to share */
-        struct fs_command fill = {.op = FS_WRITE, .ino = c.from_ino, .offset = c.from_offset};
-        fill.data = h->data;
-        fill.data_size = CHUNK_SIZE;
-        command(f, m, h, node, fill);
-    }
+    if (prng_below(&h->prng, 4) == 0)
+        fill_source(f, m, h, node, &c);
     command(f, m, h, node, c);
 }
 
@@ -463,15 +469,20 @@ static void remove_host(struct store_fixture *f, struct model *m)
         model_remove_member(m, NODES, time_of(o.from));
 }
 
+static void set_capacity(struct store_fixture *f, uint64_t node, uint64_t bytes)
+{
+    capacity = bytes;
+    command_apart(f, node, &(struct fs_command){.op = FS_SET_CAPACITY, .capacity = bytes});
+}
+
 /* The capacity changes: to none, to less than is used, or to a little more. */
 static void one_capacity(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
     static const uint64_t more[] = {0, 500, 5000, 100000, 1000000};
-    capacity = model_space(m) + more[prng_below(&h->prng, ARRAY_COUNT(more))];
+    uint64_t bytes = model_space(m) + more[prng_below(&h->prng, ARRAY_COUNT(more))];
     if (prng_below(&h->prng, 3) == 0)
-        capacity = prng_below(&h->prng, 2) * capacity / 2;
-    struct fs_command c = {.op = FS_SET_CAPACITY, .capacity = capacity};
-    command_apart(f, 1 + prng_below(&h->prng, NODES), &c);
+        bytes = prng_below(&h->prng, 2) * bytes / 2;
+    set_capacity(f, 1 + prng_below(&h->prng, NODES), bytes);
 }
 
 /* A host takes locks, and its session is ended by another host, which may take them over. Then the
@@ -530,29 +541,44 @@ static void compare(struct store_fixture *f, struct model *m)
     cr_assert(store_fixture_has_sound_bodies(f), "slot %" PRIu64 "\n" REPLAY, slot_count, seed);
 }
 
-/* In the end all that is to be freed is. */
+/* Frees all garbage. */
 static void reap_all(struct store_fixture *f, struct model *m, struct fs_history *h)
 {
     for (int i = 0; store_fixture_has_garbage(f); i++) {
         cr_assert_lt(i, REAPS_MAX, REPLAY, seed);
         command(f, m, h, 1, (struct fs_command){.op = FS_REAP, .deletions_max = 100});
     }
+    model_reconcile(m, exists, f);
     cr_assert_eq(model_doomed_count(m), 0, REPLAY, seed);
+}
+
+/* Copies to an emptied file while less than a page is free. The model knows the free space only if
+ * there is no garbage. */
+static void one_tight_copy(struct store_fixture *f, struct model *m, struct fs_history *h)
+{
+    struct fs_command c;
+    const uint64_t node = 1 + prng_below(&h->prng, NODES - 1), previous = capacity;
+    if (!model_choose_copy(m, &h->prng, &c))
+        return;
+    set_capacity(f, node, 0);
+    fill_source(f, m, h, node, &c);
+    command(f, m, h, node, (struct fs_command){.op = FS_SETATTR, .ino = c.ino, .set = FS_SET_SIZE});
+    reap_all(f, m, h);
+    const uint64_t references = model_reference_count(m, c.ino), room = prng_below(&h->prng, 4096);
+    set_capacity(f, node, model_space(m) + room);
+    command(f, m, h, node, c);
+    reached.tight_copies += model_reference_count(m, c.ino) > references &&
+                            results[slot_count].outcome.attr.blocks * 512 > 4096;
+    set_capacity(f, node, previous);
 }
 
 static void raise_level(struct store_fixture *f, struct model *m, struct fs_history *h, uint32_t to)
 {
-    uint8_t ready[NODES * READY_SIZE];
-    struct writer w = writer_of(ready, sizeof ready);
-    for (uint64_t node = 1; node <= NODES; node++) {
+    for (uint64_t node = 1; node <= NODES; node++)
         while (claims_find_host(f->store->claims, node))
             end_claims(f, m, h, node);
-        write_u64(&w, node);
-        write_u64(&w, clients[node].life);
-    }
-    struct fs_command c = {.op = FS_RAISE_LEVEL, .level = to};
-    c.data = ready;
-    c.data_size = sizeof ready;
+    struct ready_list ready;
+    struct fs_command c = raise_level_command(f->store, to, &ready);
     command_apart(f, 1, &c);
     model_raise_level(m, to, time_of(slot_count));
     struct fs_command on = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
@@ -584,7 +610,7 @@ static void step(struct store_fixture *f, struct model *m, struct fs_history *h)
     else if (chance == 64 && level >= LEVEL_SEVENTH && !is_host_removed)
         one_host_fence(f, m, h);
     else if (chance >= 65 && chance < 80 && level >= LEVEL_EIGHTH)
-        one_copy(f, m, h);
+        (slot_count < SLOTS ? one_copy : one_tight_copy)(f, m, h);
     else
         one_command(f, m, h);
 }
@@ -592,12 +618,14 @@ static void step(struct store_fixture *f, struct model *m, struct fs_history *h)
 static bool lacks_rare_situation(void)
 {
     return level >= LEVEL_FIFTEENTH &&
-           (reached.fenced[MODEL_FENCED_FILE] < RARE_MIN || reached.shared_chunks < RARE_MIN);
+           (reached.fenced[MODEL_FENCED_FILE] < RARE_MIN || reached.shared_chunks < RARE_MIN ||
+            reached.tight_copies < RARE_MIN);
 }
 
 static void expect_situations(void)
 {
-    EXPECT_REACHED(slots_at_current_level, SLOTS / 6);
+    if (!tests_oldest_levels())
+        EXPECT_REACHED(slots_at_current_level, SLOTS / 6);
     EXPECT_REACHED(full, 30);
     EXPECT_REACHED(member_changes, 4);
     if (level >= LEVEL_THIRD) {
@@ -612,6 +640,7 @@ static void expect_situations(void)
         EXPECT_REACHED(ended_fences, 2);
         EXPECT_REACHED(cut_mappings, 4);
         EXPECT_REACHED(shared_chunks, RARE_MIN);
+        EXPECT_REACHED(tight_copies, RARE_MIN);
         EXPECT_REACHED(unshared_chunks, 3);
         EXPECT_REACHED(marks, 30);
         EXPECT_REACHED(file_claims, 6);

@@ -312,7 +312,23 @@ static int writable(struct model *m, struct model_node **n)
     return S_ISREG((*n)->attr.mode) ? 0 : EINVAL;
 }
 
+static uint64_t size_of_copy(const struct model_node *from, const struct fs_command *c)
+{
+    return MIN(c->size, from->attr.size - MIN(c->from_offset, from->attr.size));
+}
+
+/* True if copying these @size bytes replaces a whole chunk of @to with a whole chunk of @from. */
+static bool is_clone(const struct model_node *from, uint64_t from_offset,
+                     const struct model_node *to, uint64_t offset, uint64_t size)
+{
+    return from_offset % CHUNK_SIZE == 0 && offset % CHUNK_SIZE == 0 &&
+           from->stored[from_offset / CHUNK_SIZE] <= size &&
+           to->stored[offset / CHUNK_SIZE] <= size;
+}
+
 /* ---- space ---- */
+
+enum { PRICE_OF_REFERENCE = 194 };
 
 static uint64_t price_of_record(uint64_t key, uint64_t value)
 {
@@ -335,7 +351,7 @@ static uint64_t price_of_data(const struct model_node *n)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
-        sum += n->shared[i] ? 194 : price_of_chunk(n->stored[i]);
+        sum += n->shared[i] ? PRICE_OF_REFERENCE : price_of_chunk(n->stored[i]);
     return sum;
 }
 
@@ -405,13 +421,60 @@ static const struct model_node *find_sharing_target(const struct model *m,
     return shares ? node_of(m, c->ino) : NULL;
 }
 
+/* At most this much is added if the first @end bytes of chunk @index are written. */
+static uint64_t growth_of_chunk(const struct model_node *n, uint64_t index, uint64_t end)
+{
+    if (index >= MODEL_CHUNKS_MAX)
+        return price_of_chunk(end);
+    uint64_t freed = n->shared[index] ? 0 : price_of_chunk(n->stored[index]);
+    return price_of_chunk(MAX(end, n->stored[index])) - freed;
+}
+
+/* The same for @size bytes at @offset. They are copied from @from_offset of @from, if that is not
+ * NULL. A clone adds at most two references, one of them in its source. */
+static uint64_t growth_of_range(const struct model_node *n, uint64_t offset, uint64_t size,
+                                const struct model_node *from, uint64_t from_offset)
+{
+    uint64_t sum = 0;
+    for (uint64_t done = 0, piece; done < size; done += piece) {
+        uint64_t index = (offset + done) / CHUNK_SIZE, start = (offset + done) % CHUNK_SIZE;
+        piece = MIN(size - done, CHUNK_SIZE - start);
+        if (from && is_clone(from, from_offset + done, n, offset + done, piece))
+            sum += MIN(2 * PRICE_OF_REFERENCE,
+                       price_of_chunk(from->stored[(from_offset + done) / CHUNK_SIZE]));
+        else
+            sum += growth_of_chunk(n, index, start + piece);
+    }
+    return sum;
+}
+
+/* The same for a hole that begins or ends at @offset. */
+static uint64_t growth_of_cut(const struct model_node *n, uint64_t offset)
+{
+    return offset % CHUNK_SIZE ? growth_of_chunk(n, offset / CHUNK_SIZE, 0) : 0;
+}
+
+/* The same for @c, whose target is @n. */
+static uint64_t growth_of_command(const struct model *m, const struct model_node *n,
+                                  const struct fs_command *c)
+{
+    if (c->op == FS_COPY) {
+        const struct model_node *from = node_of(m, c->from_ino);
+        return growth_of_range(n, c->offset, size_of_copy(from, c), from, c->from_offset);
+    }
+    if (c->op == FS_WRITE)
+        return growth_of_range(n, c->flags & FS_WRITE_APPEND ? n->attr.size : c->offset,
+                               c->data_size, NULL, 0);
+    if (c->op == FS_SETATTR)
+        return growth_of_cut(n, c->size);
+    return growth_of_cut(n, c->offset) + growth_of_cut(n, MIN(c->offset + c->size, n->attr.size));
+}
+
 bool model_may_lack_space(const struct model *m, const struct fs_command *c)
 {
-    if (m->capacity == 0 || !find_sharing_target(m, c))
-        return false;
-    uint64_t size = c->op == FS_COPY ? c->size : c->op == FS_WRITE ? c->data_size : 0;
-    uint64_t chunks = size / CHUNK_SIZE + 2; /* a hole needs space only at its two ends */
-    return model_space(m) + chunks * price_of_chunk(CHUNK_SIZE) > m->capacity;
+    const struct model_node *n = m->capacity ? find_sharing_target(m, c) : NULL;
+    uint64_t growth = n ? growth_of_command(m, n, c) : 0;
+    return growth > 0 && model_space(m) + growth > model_space_limit(m, c);
 }
 
 void model_set_capacity(struct model *m, uint64_t bytes)
@@ -801,10 +864,8 @@ static void copy_piece(struct model_node *from, uint64_t from_offset, struct mod
                        uint64_t offset, uint64_t size)
 {
     size_t source = from_offset / CHUNK_SIZE, index = offset / CHUNK_SIZE;
-    bool is_whole = from_offset % CHUNK_SIZE == 0 && offset % CHUNK_SIZE == 0 &&
-                    from->stored[source] <= size && to->stored[index] <= size;
     bool is_hole = from->stored[source] <= from_offset % CHUNK_SIZE;
-    if (is_whole)
+    if (is_clone(from, from_offset, to, offset, size))
         clone_chunk(from, source, to, index);
     else
         put_bytes(to, offset, offset + size, is_hole ? NULL : from->data + from_offset);
@@ -815,7 +876,7 @@ static int do_copy(struct model *m)
 {
     const struct fs_command *c = m->c;
     struct model_node *from = node_of(m, c->from_ino), *to = node_of(m, c->ino);
-    uint64_t size = MIN(c->size, from->attr.size - MIN(c->from_offset, from->attr.size));
+    uint64_t size = size_of_copy(from, c);
     for (uint64_t done = 0, piece; done < size; done += piece) {
         piece = MIN(size - done, CHUNK_SIZE - (c->from_offset + done) % CHUNK_SIZE);
         copy_piece(from, c->from_offset + done, to, c->offset + done, piece);

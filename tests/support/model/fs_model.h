@@ -61,8 +61,8 @@ uint64_t model_space(const struct model *m);
 /* The space up to which @c may grow the state, if there is a capacity. */
 uint64_t model_space_limit(const struct model *m, const struct fs_command *c);
 /* The store checks an upper bound of the growth of a copy, and of a change of shared chunks.
- * Returns true if @c is such a command, and a new chunk in each place that it touches may not fit.
- * model_apply() never refuses these commands. */
+ * Returns true if @c is such a command, and the model's own bound does not fit. That bound prices
+ * clones as references. model_apply() never refuses these commands. */
 bool model_may_lack_space(const struct model *m, const struct fs_command *c);
 /* The number of references to shared chunks in the file @ino. */
 uint64_t model_reference_count(const struct model *m, uint64_t ino);
