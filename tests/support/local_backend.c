@@ -365,14 +365,19 @@ static void *tick_main(void *context)
 /* ---- the backend ---- */
 
 /* Counted and queued at once: who has seen it counted finds it before all that comes later; who was
- * answered may begin a hold, which does not count it. */
-static void take_in(struct local_backend *b, struct queue *q, struct request *r)
+ * answered may begin a hold, which does not count it.
+ *
+ * Returns false once the backend is stopping. The callback of one of the last requests can still
+ * send another, which then fails immediately, as it does in the daemon. */
+static bool take_in(struct local_backend *b, struct queue *q, struct request *r)
 {
     pthread_mutex_lock(&b->lock);
     b->came++;
-    check(queue_push(q, &r->item, 1), "queue_push");
+    int rc = queue_push(q, &r->item, 1);
     pthread_cond_broadcast(&b->changed);
     pthread_mutex_unlock(&b->lock);
+    check(rc == -EPIPE ? 0 : rc, "queue_push");
+    return rc == 0;
 }
 
 static void make_ahead(struct local_backend *b, struct request *r)
@@ -395,8 +400,8 @@ static void backend_submit(void *context, struct request *r)
     struct local_backend *b = context;
     if (b->config.works_ahead && r->call)
         make_ahead(b, r);
-    else
-        take_in(b, &b->changes, r);
+    else if (!take_in(b, &b->changes, r))
+        r->complete(r, -EIO, NULL);
 }
 
 /* A longer text than one READ, which is another one each time. */
@@ -416,7 +421,8 @@ static void backend_wait(void *context, struct request *r, enum wait_reason reas
 {
     struct local_backend *b = context;
     (void)reason;
-    take_in(b, &b->reads, r);
+    if (!take_in(b, &b->reads, r))
+        r->run(r, -EIO, NULL);
 }
 
 /* As if all that came were ordered already. */
@@ -807,12 +813,12 @@ void local_backend_stop(struct local_backend *b)
         pthread_mutex_unlock(&b->lock);
     }
     local_backend_unmount(b);
+    queue_close(&b->changes);
+    queue_close(&b->reads);
     pthread_mutex_lock(&b->lock);
     b->stopping = true;
     pthread_cond_broadcast(&b->changed);
     pthread_mutex_unlock(&b->lock);
-    queue_close(&b->changes);
-    queue_close(&b->reads);
     pthread_join(b->store_thread, NULL);
     pthread_join(b->read_thread, NULL);
     queue_deinit(&b->changes);

@@ -337,9 +337,8 @@ Test(frontend_lock, what_its_owner_had_before_is_kept_when_another_caller_is_kil
     cr_expect_eq(locks(true), 1);
 }
 
-/* A write that was given up by who was killed is still under way: the lock that guards it is not
- * another's before it has come to its end. */
-Test(frontend_lock, what_a_killed_process_was_writing_comes_before_its_unlock)
+/* Kill a process that holds a lock, while the backend withholds its write. */
+static pid_t kill_a_writer(void)
 {
     int ready[2];
     cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ready), 0);
@@ -359,6 +358,14 @@ Test(frontend_lock, what_a_killed_process_was_writing_comes_before_its_unlock)
     kill(child, SIGKILL);
     local_backend_wait_cancelled(b, 1);
     usleep(100000); /* for an unlock that does not wait to come */
+    return child;
+}
+
+/* A write that was given up by who was killed is still under way: the lock that guards it is not
+ * another's before it has come to its end. */
+Test(frontend_lock, what_a_killed_process_was_writing_comes_before_its_unlock)
+{
+    pid_t child = kill_a_writer();
     cr_expect_eq(local_backend_came(b), 1);
     local_backend_hold(b, false);
     cr_expect_eq(end_of(child), -SIGKILL);
@@ -366,6 +373,17 @@ Test(frontend_lock, what_a_killed_process_was_writing_comes_before_its_unlock)
     struct stat st;
     cr_expect_eq(fstat(fd, &st), 0);
     cr_expect_eq(st.st_size, 4);
+}
+
+/* The stop fails the write, whose callback then submits the unlock to the stopped backend. */
+Test(frontend_lock, a_stop_ends_an_unlock_that_waits_for_a_write)
+{
+    close(fd);
+    pid_t child = kill_a_writer();
+    cr_assert_eq(chdir("/"), 0);
+    local_backend_stop(b);
+    cr_expect_eq(end_of(child), -SIGKILL);
+    setup();
 }
 
 static void tell(enum fs_change_kind kind, uint64_t nonce)
