@@ -6,6 +6,7 @@ import journal
 
 Outcome = collections.namedtuple("Outcome", "result message") # a result of journal.py
 NOT_RUN = Outcome(journal.ERROR, "no test has that name, or it was skipped")
+MINIMUM = re.compile(r"too rarely reached|reached_all\(\)") # tests/support/random/reached.h and seeds.py
 
 
 def of_criterion_run(code, output):
@@ -14,9 +15,10 @@ def of_criterion_run(code, output):
         ran = re.search(r"Synthesis: Tested: (\d+)", output)
         return Outcome(journal.PASSED, "") if ran and int(ran[1]) else NOT_RUN
     # A failed check of Criterion, of the tests' own models, or of the product.
-    check = re.search(r"^\[----\] \S+:\d+: Assertion Failed.*(\n\[----\].*){0,3}|^FAILED.*|^.*assertion.*", output, re.M)
-    if check:
-        return Outcome(journal.FAILED, " ".join(check[0].replace("[----]", "").split()))
+    pattern = r"^\[----\] \S+:\d+: Assertion Failed.*(\n\[----\](?! \S+:\d+: ).*){0,3}|^FAILED.*|^.*assertion.*"
+    checks = [" ".join(check[0].replace("[----]", "").split()) for check in re.finditer(pattern, output, re.M)]
+    if checks:
+        return Outcome(journal.FAILED, min(checks, key=lambda check: bool(MINIMUM.search(check))))
     if code is None or re.search(r"^\[FAIL\] .*Timed out", output, re.M):
         return Outcome(journal.TIMEOUT, "timed out")
     return Outcome(journal.ERROR, "\n".join(output.splitlines()[-5:]))
@@ -37,6 +39,8 @@ def verdict(outcome, hang):
     """Returns "caught", "MISSED" or "ERROR", and the reason. @hang is the text of the patch's Hang: line, or None."""
     if outcome.result == journal.PASSED:
         return "MISSED", ""
+    if MINIMUM.search(outcome.message):
+        return "ERROR", "only a minimum was missed: " + outcome.message
     if outcome.result == journal.FAILED or (outcome.result == journal.TIMEOUT and hang and hang in outcome.message):
         return "caught", outcome.message
     if outcome.result == journal.TIMEOUT:

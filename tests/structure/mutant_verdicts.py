@@ -9,6 +9,7 @@ sys.dont_write_bytecode = True
 from verdicts import of_cluster_run, of_criterion_run, verdict
 
 WAIT = "not within 50 s: the standby takes the lock"
+MINIMUM = "FAILED: too rarely reached states: 1, minimum 2\n"
 CASES = [ # the outcome, the patch's Hang: line, and the verdict
     (of_cluster_run({"a": "failed"}, ["the old owner wrote"]), None, "caught"),
     (of_cluster_run({"a": "error", "b": "failed"}, ["OSError", "the old owner wrote"]), None, "caught"),
@@ -22,6 +23,9 @@ CASES = [ # the outcome, the patch's Hang: line, and the verdict
     (of_cluster_run({}, []), None, "ERROR"),
     (of_criterion_run(1, "[----] a.c:7: Assertion Failed\n[FAIL] a::b: (0.01s)"), None, "caught"),
     (of_criterion_run(1, "[FAIL] a::b: Timed out. (10.00s)"), None, "ERROR"),
+    (of_criterion_run(1, MINIMUM + "[----] a.c:7: Assertion Failed\n[----]   reached_all()"), None, "ERROR"),
+    (of_criterion_run(1, MINIMUM + "[----] a.c:7: Assertion Failed\n[----]   found 1"), None, "caught"),
+    (of_cluster_run({"a": "failed"}, ["too rarely reached, with a minimum of 1: kill: 0"]), None, "ERROR"),
     (of_criterion_run(None, ""), None, "ERROR"),
     (of_criterion_run(None, ""), "timed out", "caught"),
     (of_criterion_run(127, "error while loading shared libraries"), None, "ERROR"),
