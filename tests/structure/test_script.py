@@ -10,12 +10,14 @@ RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/cluster/run", "tests/comp
 TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
          "scripts/can-mount", "packaging/static/build", "bin/tar"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.
+# The file `edit` names a file that each call changes.
 RUNNER = """#!/bin/bash
 call="$PAXFS_SEED ${0#$PWD/} $*"
 echo "$call" >>calls
 failures=0 result="   Passed"
 [[ ! -e fail || $call != *"$(<fail)"* ]] || failures=1 result="***Failed"
 [[ $call != *--journal*"--without quick"* ]] || tests/cluster/two-tests "$4"
+[[ ! -e edit ]] || echo edited >>"$(<edit)"
 [[ $0 != *ctest ]] || echo "1/1 Test #7: model_a .....$result    0.01 sec"
 [[ ! -e hang || $call != *"$(<hang)"* ]] || { touch hanging && exec sleep 1000; }
 [[ $0 == *ctest ]] && echo "50% tests passed, $failures tests failed out of 1" || echo "1 passed, 0 failed"
@@ -208,6 +210,12 @@ def check_changes():
         left = unfinished()
         assert {affected, "structure"} <= left and other not in left, (path, left)
         os.unlink(path)
+
+    write("fs/core.c", "changed first")
+    write("edit", "fs/core.c")
+    code, output, _, _ = test("--all=cluster")
+    assert code == 1 and "files have changed during the run" in output, output
+    os.unlink("edit")
 
     write("fs/core.c", "changed")
     for repeated in "a.reader\na.other\n", "": # the second time, the results are those of an earlier command
