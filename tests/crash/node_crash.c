@@ -373,7 +373,7 @@ static bool is_vote(const struct pvalue *p, const struct vote *v)
     const struct command *c = command_of(v->value);
     return p->ballot.round == v->round && p->time_ns == store_fixture_time(v->value) &&
            p->command->size == c->size && p->command->sequence == c->sequence &&
-           memcmp(p->command->bytes, c->bytes, c->size) == 0;
+           (c->size == 0 || memcmp(p->command->bytes, c->bytes, c->size) == 0);
 }
 
 /* The log tells what @s has, above @applied. */
