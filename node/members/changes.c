@@ -79,8 +79,9 @@ static void answer_token(struct change *c, uint64_t expires_s)
     memcpy(token.secret, c->secret, SECRET_SIZE);
     snprintf(token.name, sizeof token.name, "%.*s", MEMBER_NAME_MAX, c->name);
     EACH_DATA_SEAT (h, i)
-        memcpy(token.addresses[token.address_count++], h->membership.members[i].address,
-               sizeof token.addresses[0]);
+        if (h->membership.members[i].role != MEMBER_LEAVING)
+            memcpy(token.addresses[token.address_count++], h->membership.members[i].address,
+                   sizeof token.addresses[0]);
     token_format(&token, text);
     pack_map(&b, 2);
     pack_text(&b, "token");
@@ -697,8 +698,10 @@ void changes_on_set_address(void *changes, struct admin_request *r, const msgpac
 
 static void tend(struct change *c, uint64_t now)
 {
-    const struct host *h = c->host;
+    struct host *h = c->host;
     bool governs = c->is_decided && (h->has_left || store_applied(h->store) >= c->from);
+    if (governs)
+        members_follow(h); /* the store may be ahead of the loop's copy, which the reply uses */
     if (c->kind == CHANGE_SET_ADDRESS && c->is_under_way && !h->has_left)
         look_there(c);
     if (!c->request)

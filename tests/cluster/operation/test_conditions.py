@@ -87,7 +87,9 @@ def a_replacement_is_one_step_and_is_degraded_until_the_host_joins(c):
     address, = (m["address"] for m in c.status(1)["members"] if m["name"] == "n3")
     kill_third(c)
     token, second = run_late(c, "member replace n3 n3 --json", b"member_add", meanwhile)
-    check(json.loads(second)["token"] == token == replace_third(c, 1), "a repetition prints another token")
+    tokens = [token, json.loads(second)["token"], replace_third(c, 1)]
+    check(len(set(tokens)) == 1, "a repetition prints another token: %s" % tokens)
+    check(address not in token, "the token leads to the removed member: %s" % token)
     check(c.role("n3", 1) is None and unfinished(c, 1) == ["n3"], str(c.status(1)["reasons"]))
     paxfs(c, 1, "status", expect=1)
     os.rename(c.state(3), c.state(3) + ".old")
