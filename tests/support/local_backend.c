@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/cursor.h"
+#include "fs/fuse/frontend_call.h"
 #include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/cache/kcache.h"
 #include "tests/support/store_fixture.h"
@@ -256,6 +257,13 @@ static void wait_while_held(struct local_backend *b)
     pthread_mutex_unlock(&b->lock);
 }
 
+/* A path walk can meet a blocked directory at any time, and that wait does not involve the cluster.
+ * It is neither held nor counted, or a test would take it for the request that follows the walk. */
+static bool awaits_directory(const struct request *r)
+{
+    return atomic_load(&r->wait.reason) == WAIT_DIRECTORY;
+}
+
 static bool is_stopping(struct local_backend *b)
 {
     pthread_mutex_lock(&b->lock);
@@ -333,7 +341,8 @@ static void *read_main(void *context)
     check(store_reader_new(b->store, &reader), "store_reader_new");
     while ((item = queue_take_one_wait(&b->reads))) {
         struct request *r = container_of(item, struct request, item);
-        wait_while_held(b);
+        if (!awaits_directory(r))
+            wait_while_held(b);
         if (is_stopping(b)) {
             r->run(r, -ESHUTDOWN, NULL);
             continue;
@@ -372,7 +381,7 @@ static void *tick_main(void *context)
 static bool take_in(struct local_backend *b, struct queue *q, struct request *r)
 {
     pthread_mutex_lock(&b->lock);
-    b->came++;
+    b->came += !awaits_directory(r);
     int rc = queue_push(q, &r->item, 1);
     pthread_cond_broadcast(&b->changed);
     pthread_mutex_unlock(&b->lock);
@@ -420,7 +429,8 @@ static void backend_describe(void *context, struct pseudo_text *t)
 static void backend_wait(void *context, struct request *r, enum wait_reason reason)
 {
     struct local_backend *b = context;
-    (void)reason;
+    if (reason == WAIT_DIRECTORY && container_of(r, struct call, request)->awaits_gate)
+        request_set_wait(r, reason);
     if (!take_in(b, &b->reads, r))
         r->run(r, -EIO, NULL);
 }
