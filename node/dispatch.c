@@ -109,12 +109,13 @@ static void drain(void *node)
 }
 
 /* The feature level can rise only while no claim generation is open. A removed host never yields
- * its claims, so they must be recalled. */
+ * its claims, so they must be recalled. That stops write-behind, so it waits until nothing else
+ * prevents the rise. */
 static void tick_levels(void *node)
 {
     struct node *n = node;
     levels_tick(&n->levels);
-    recalls_want_level(&n->recalls, n->levels.wanted);
+    recalls_want_level(&n->recalls, levels_ready(&n->levels));
 }
 
 static void tick_ahead(void *host)

@@ -37,7 +37,7 @@ void operator_time_out(struct admin_request *r);
 
 /* For a request of several steps: stores @r in *@held, which must last as long as the host. At the
  * deadline, or when the host begins to stop, the request fails and *@held becomes NULL. @on_timeout
- * is a constant with the likely cause; NULL means that there is no quorum. */
+ * is the likely cause, and is read at the deadline; NULL means that there is no quorum. */
 void operator_hold(struct host *h, struct admin_request **held, struct admin_request *r,
                    const char *on_timeout);
 /* Returns *@held, and clears it. */

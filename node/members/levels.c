@@ -16,6 +16,7 @@
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)
 #define RESUBMIT_NS (200 * NS_PER_MS) /* retry interval; the session may not be open yet */
+#define NO_RESPONSE "not all members responded"
 
 uint32_t levels_now(const struct host *h)
 {
@@ -64,13 +65,44 @@ static uint32_t known_by_all(const struct host *h)
     return least;
 }
 
-static bool have_all_promised(const struct levels *l)
+static struct promise promise_of(const struct levels *l, uint32_t seat)
 {
     const struct host *h = l->host;
-    EACH_SEAT (h, i)
-        if ((i == h->self ? l->promised : h->peers[i].promise.level) < l->wanted)
-            return false;
-    return true;
+    return seat == h->self ? (struct promise){l->promised, h->clients.life}
+                           : h->peers[seat].promise;
+}
+
+/* A promise counts only if its incarnation has opened a session (fs/apply/apply_level.c). */
+static bool has_valid_promise(const struct levels *l, uint32_t seat)
+{
+    struct host *h = l->host;
+    const struct member *m = &h->membership.members[seat];
+    const struct promise made = promise_of(l, seat);
+    struct store_reader *r;
+    uint64_t life = 0;
+    if (made.level < l->wanted)
+        return false;
+    if (m->is_arbiter)
+        return true;
+    if (store_look(h->store, &r) < 0)
+        return false;
+    int rc = store_session_life(r, m->node, &life);
+    store_look_end(r);
+    return rc == 0 && life == made.life;
+}
+
+/* Returns the index of the first member without a valid promise, or MEMBERS_MAX. */
+static uint32_t find_unready(const struct levels *l)
+{
+    EACH_SEAT (l->host, i)
+        if (!has_valid_promise(l, i))
+            return i;
+    return MEMBERS_MAX;
+}
+
+uint32_t levels_ready(const struct levels *l)
+{
+    return l->wanted && find_unready(l) == MEMBERS_MAX ? l->wanted : 0;
 }
 
 static void send_levels(struct levels *l)
@@ -98,9 +130,11 @@ static void on_promise_written(uv_work_t *work, int status)
 {
     struct levels *l = container_of(work, struct levels, writing.work);
     uint32_t level = l->writing.level;
+    int rc = status < 0 ? status : l->writing.error;
+    bool is_logged = rc < 0 && rc == l->promise_error; /* the write is repeated twice a second */
     l->writing.level = 0;
-    if (finish_note(l->host, level, status < 0 ? status : l->writing.error) < 0 ||
-        l->host->stop_phase == STOP_CLOSING)
+    l->promise_error = rc;
+    if (is_logged || finish_note(l->host, level, rc) < 0 || l->host->stop_phase == STOP_CLOSING)
         return;
     l->promised = level;
     send_levels(l);
@@ -159,6 +193,38 @@ static bool find_missing(const struct host *h, uint32_t level, char *text, size_
     return false;
 }
 
+/* Sets `obstacle` for the member @seat, which has no valid promise. Members do not report why they
+ * cannot write a promise, so only that member itself knows the error. */
+static void describe_unready(struct levels *l, uint32_t seat)
+{
+    const struct host *h = l->host;
+    const char *name = h->membership.members[seat].name;
+    bool is_self = seat == h->self;
+    if (is_self ? h->room.is_short : h->peers[seat].status.disk_short)
+        snprintf(
+            l->obstacle, sizeof l->obstacle,
+            "the disk of %s is full, so it is not ready for feature level %u; free space there",
+            name, l->wanted);
+    else if (promise_of(l, seat).level >= l->wanted)
+        snprintf(l->obstacle, sizeof l->obstacle,
+                 "%s has not caught up since its daemon started, so it is not ready for feature "
+                 "level %u; wait for it, or check its disk and its connections",
+                 name, l->wanted);
+    else if (is_self && l->promise_error)
+        snprintf(l->obstacle, sizeof l->obstacle,
+                 "%s cannot write feature level %u to the files config and wal/format in %.300s: "
+                 "%s; make them replaceable (see lsattr and findmnt), and check that their disk "
+                 "has room",
+                 name, l->wanted, h->state_dir, strerror(-l->promise_error));
+    else
+        snprintf(
+            l->obstacle, sizeof l->obstacle,
+            "%s has not written feature level %u to its state directory; on %s, check that the "
+            "disk responds and has room, and that the files config and wal/format are not "
+            "immutable or mounted read-only. Any error is in its log, as level_not_noted",
+            name, l->wanted, name);
+}
+
 /* ---- raising ---- */
 
 static void reply(struct levels *l)
@@ -186,7 +252,7 @@ static void submit(struct levels *l)
     struct writer w = writer_of(ready, sizeof ready);
     EACH_SEAT (h, i) {
         write_u64(&w, h->membership.members[i].node);
-        write_u64(&w, i == h->self ? h->clients.life : h->peers[i].promise.life);
+        write_u64(&w, promise_of(l, i).life);
     }
     struct fs_command c = {
         .op = FS_RAISE_LEVEL, .level = l->wanted, .data = ready, .data_size = (uint32_t)w.size};
@@ -249,13 +315,16 @@ static void advance(struct levels *l, uint64_t now_ns)
         return;
     }
     char missing[ADMIN_ERROR_SIZE];
+    uint32_t unready = find_unready(l);
     if (find_missing(l->host, l->wanted, missing, sizeof missing)) {
         operator_refuse(&l->request, missing);
         l->wanted = 0;
     } else if (l->is_requested && !l->request) {
         l->wanted = 0; /* the request has timed out */
-    } else if (!l->is_under_way && now_ns - l->submitted_ns >= RESUBMIT_NS &&
-               have_all_promised(l)) {
+    } else if (unready < MEMBERS_MAX) {
+        describe_unready(l, unready);
+    } else if (!l->is_under_way && now_ns - l->submitted_ns >= RESUBMIT_NS) {
+        snprintf(l->obstacle, sizeof l->obstacle, NO_RESPONSE);
         submit(l);
     }
 }
@@ -302,7 +371,8 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
     }
     if (operator_refuses(h, r, LEVEL_FIRST))
         return;
-    operator_hold(h, &l->request, r, "not all members responded");
+    snprintf(l->obstacle, sizeof l->obstacle, NO_RESPONSE);
+    operator_hold(h, &l->request, r, l->obstacle);
     char missing[ADMIN_ERROR_SIZE];
     if (find_missing(h, level_known(), missing, sizeof missing)) {
         operator_refuse(&l->request, missing);

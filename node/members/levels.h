@@ -26,6 +26,8 @@ struct levels {
     uint64_t submitted_ns;   /* when the raise command was last submitted */
     struct admin_request *request; /* `paxfs upgrade finish` */
     bool is_requested;       /* `wanted` is that of a request, and ends with it */
+    char obstacle[ADMIN_ERROR_SIZE]; /* the cause that the request reports if it times out */
+    int promise_error;               /* of the last attempt to write a promise; 0 or -errno */
     struct {
         uv_work_t work;
         uint32_t level; /* is being written to the state directory; 0: none */
@@ -37,6 +39,9 @@ struct levels {
 void levels_tick(void *levels);
 void levels_on_message(void *levels, uint32_t seat, const struct peer_message *m);
 void levels_on_finish(void *levels, struct admin_request *r, const msgpack_object *params);
+/* Returns the feature level that this host is raising, once all members have promised it. Only
+ * claims can then delay the raise. Otherwise returns 0. */
+uint32_t levels_ready(const struct levels *l);
 /* Returns true if all members are connected, and support a higher feature level. */
 bool levels_can_rise(const struct host *h);
 /* Starts that raise without the usual delay, if this host is the leader. */
