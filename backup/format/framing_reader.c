@@ -83,7 +83,7 @@ int framing_read(struct framing_reader *r, struct backup_frame *f)
     }
     int rc = r->from == r->end ? read_more(r) : 0;
     if (rc == 0)
-        return -EBADMSG; /* bytes follow the end */
+        return -EMSGSIZE;
     return rc == -ENODATA ? 0 : rc;
 }
 
@@ -91,6 +91,8 @@ int framing_explain(int rc, char *error, size_t error_size)
 {
     if (rc == -ENODATA)
         snprintf(error, error_size, "the backup is truncated" BACKUP_REMEDY);
+    else if (rc == -EMSGSIZE)
+        snprintf(error, error_size, "the backup has extra bytes after its end" BACKUP_REMEDY);
     else if (rc == -EBADMSG)
         snprintf(error, error_size, "the backup has a wrong checksum" BACKUP_REMEDY);
     else

@@ -21,7 +21,8 @@ struct framing_reader {
 struct framing_reader *framing_reader_new(int fd, const uint8_t *start, size_t start_size,
                                           size_t header_size);
 /* Returns 1 and the next frame with records, which is valid until the next call; 0 at the end of a
- * complete backup; -ENODATA if it is truncated; -EBADMSG if it is damaged; or -errno. */
+ * complete backup; -ENODATA if it is truncated; -EMSGSIZE if bytes follow its end; -EBADMSG if it
+ * is damaged; or -errno. */
 int framing_read(struct framing_reader *r, struct backup_frame *f);
 /* Turns an error of framing_read() into a message with a remedy. Returns -EBADMSG. */
 int framing_explain(int rc, char *error, size_t error_size);

@@ -225,7 +225,7 @@ Test(backup, bytes_behind_the_end_are_refused)
     cr_assert_eq(lseek(fd, 0, SEEK_END) >= 0, 1);
     cr_assert_eq(write(fd, "x", 1), 1);
     /* The old layout takes the last bytes of the file for its trailer. */
-    expect_refused(fd, has_frames() ? "wrong checksum" : "truncated");
+    expect_refused(fd, has_frames() ? "extra bytes after its end" : "truncated");
     close(fd);
 }
 
