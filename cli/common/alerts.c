@@ -1,10 +1,12 @@
 #include "cli/common/alerts.h"
 
+#include <errno.h>
 #include <glob.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/stat.h>
 
 #include "base/limits.h"
 #include "base/linux/mount_table.h"
@@ -12,14 +14,90 @@
 #include "mount-helper/service.h"
 
 #define TEST_ADVICE "; test that with: paxfs-check --test"
+#define SERVICE      "paxfs-check.service"
+#define SERVICE_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-/* Searches the PATH of a service, which may differ from the caller's. */
+enum { PROPERTY_SIZE = 4096 };
+
+/* The service runs as root, so a file that is hidden from the caller may be a program. */
+static bool is_program(const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) < 0)
+        return errno == EACCES;
+    return S_ISREG(status.st_mode) && (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH));
+}
+
+/* @dirs is a PATH, which ends at a space. */
+static bool is_in_path(const char *dirs, const char *name)
+{
+    for (;; dirs++) {
+        int size = (int)strcspn(dirs, ": ");
+        if (is_program(FORMATTED("%.*s/%s", size, dirs, name)))
+            return true;
+        dirs += size;
+        if (*dirs != ':')
+            return false;
+    }
+}
+
+/* Searches the PATH of the service, which may differ from the caller's. */
+static bool service_finds(const char *name)
+{
+    char value[PROPERTY_SIZE] = " ";
+    if (service_property(SERVICE, "Environment", value + 1, sizeof value - 1) &&
+        strstr(value, " PATH="))
+        return is_in_path(strstr(value, " PATH=") + strlen(" PATH="), name);
+    return is_in_path(SERVICE_PATH, name) ||
+           (service_property(SERVICE, "ExecSearchPath", value, sizeof value) && value[0] &&
+            is_in_path(value, name));
+}
+
 static bool has_sendmail(void)
 {
-    static const char *const paths[] = {"/usr/local/sbin/sendmail", "/usr/local/bin/sendmail",
-                                        "/usr/sbin/sendmail", "/usr/bin/sendmail"};
-    for (size_t i = 0; i < ARRAY_COUNT(paths); i++)
-        if (access(paths[i], F_OK) == 0)
+    return service_finds("sendmail");
+}
+
+/* Whether the service can run the program at the start of @words. systemctl prints the words
+ * without their quotes, so a path may extend over several of them. */
+static bool can_run(const char *words)
+{
+    size_t size = strcspn(words, " ");
+    if (memchr(words, '$', size)) /* a variable, which only systemd can expand */
+        return true;
+    if (!memchr(words, '/', size))
+        return service_finds(FORMATTED("%.*s", (int)size, words));
+    while (!is_program(FORMATTED("/%.*s", (int)size, words))) {
+        if (!words[size])
+            return false;
+        size += 1 + strcspn(words + size + 1, " ");
+    }
+    return true;
+}
+
+/* @words: the command line in ExecStart=. Returns the part that begins with a program that cannot
+ * send a report, or NULL. */
+static const char *find_wrong_command(const char *words)
+{
+    const char *check = strstr(words, "paxfs-check ");
+    const char *command = strchr(words, ' ');
+    if (!can_run(words))
+        return words;
+    if (!check || check + strlen("paxfs-check") != command || command[1] == ';')
+        return NULL;
+    command++;
+    if (strncmp(command, "--test ", strlen("--test ")) == 0) /* that sends only test messages */
+        return command;
+    return strncmp(command, "test ;", strlen("test ;")) == 0 || !can_run(command) ? command : NULL;
+}
+
+/* @units is the value of OnFailure=. */
+static bool has_loaded_unit(char *units)
+{
+    char state[32];
+    for (const char *unit; (unit = strsep(&units, " "));)
+        if (unit[0] && service_property(unit, "LoadState", state, sizeof state) &&
+            strcmp(state, "loaded") == 0)
             return true;
     return false;
 }
@@ -50,12 +128,24 @@ static struct alerts lacking(const char *text)
     return (struct alerts){.text = text};
 }
 
+/* Names only the first of @words, because the others may be secret. */
+static struct alerts lacking_command(const char *words)
+{
+    static char text[ADVICE_SIZE];
+    snprintf(
+        text, sizeof text,
+        "no alert leaves this host, because '%.*s' in " SERVICE " is not a program that can "
+        "send one; install it and make it executable, or correct it with: systemctl edit " SERVICE,
+        (int)strcspn(words, " "), words);
+    return lacking(text);
+}
+
 static struct alerts describe_service(void)
 {
-    char timer[32], command[4096], on_failure[256];
+    char timer[32], command[PROPERTY_SIZE], on_failure[256];
     if (!service_property("paxfs-check.timer", "ActiveState", timer, sizeof timer) ||
-        !service_property("paxfs-check.service", "ExecStart", command, sizeof command) ||
-        !service_property("paxfs-check.service", "OnFailure", on_failure, sizeof on_failure))
+        !service_property(SERVICE, "ExecStart", command, sizeof command) ||
+        !service_property(SERVICE, "OnFailure", on_failure, sizeof on_failure))
         return has_sendmail()
                    ? working("alerts are mailed to root if paxfs-check runs regularly" TEST_ADVICE)
                    : lacking("sendmail is not installed, so no alert leaves this host unless "
@@ -64,11 +154,14 @@ static struct alerts describe_service(void)
         return lacking("no alert leaves this host, because its periodic check is off; run: "
                        "systemctl enable --now paxfs-check.timer");
     const char *arguments = strstr(command, "argv[]="); /* "argv[]=PROGRAM WORD... ; " */
+    const char *wrong = arguments ? find_wrong_command(arguments + strlen("argv[]=")) : NULL;
+    if (wrong)
+        return lacking_command(wrong);
     if (arguments && !strstr(arguments, "paxfs-check ;"))
         return working("alerts go to the command in paxfs-check.service" TEST_ADVICE);
     if (has_sendmail())
         return working("alerts are mailed to root" TEST_ADVICE);
-    if (on_failure[0])
+    if (has_loaded_unit(on_failure))
         return working("alerts start the OnFailure= unit of paxfs-check.service; incidents need "
                        "sendmail or a command, see man paxfs-check");
     return lacking("no alert leaves this host, because sendmail is not installed; install a mail "

@@ -105,3 +105,35 @@ def without_sendmail_the_archive_says_so_and_alerts_by_webhook_and_at_login(arch
         machine.run("archive/install --prefix /opt/paxfs")
         check_alerts(machine)
         machine.run("paxfs-uninstall && [ ! -e /run/motd.d/paxfs ]")
+
+
+@test(needs=package, limit=300)
+def doctor_notes_an_alert_command_that_cannot_run(package):
+    def finding(*lines):
+        machine.run("printf '%%s\\n' '[Service]' %s | install -D /dev/stdin %s && systemctl daemon-reload"
+                    % (shlex.join(lines), "/etc/systemd/system/paxfs-check.service.d/override.conf"))
+        result = machine.run("paxfs doctor", expect=None)
+        codes.add(result.code)
+        return re.search(r"^\w+ +alerts .*", result.output, re.M)[0]
+
+    with bare_network(1) as (machine,):
+        codes = set()
+        machine.await_boot()
+        machine.put(package, "paxfs.deb")
+        machine.run("dpkg -i paxfs.deb && rm -f /usr/sbin/sendmail && paxfs init && paxfs mount /srv/shared && "
+                    "install -D /bin/true '/opt/my tools/send' && install -D /bin/true /opt/bin/notify && "
+                    "install -m 644 /bin/true /opt/plain")
+        for command, wrong in (("paxfs-check /opt/missing secret", "/opt/missing"), ("paxfs-check notify", "notify"),
+                               ("paxfs-check /opt/plain", "/opt/plain"), ("paxfs-check /opt", "/opt"),
+                               ("paxfs-check test", "test"), ("/opt/paxfs-check cat", "/opt/paxfs-check")):
+            line = finding("ExecStart=", "ExecStart=" + command)
+            check(line.startswith("note") and "'%s'" % wrong in line and "secret" not in line, command + ": " + line)
+        for command in "cat -n", "/opt/bin/notify", "'/opt/my tools/send' root", "${SENDER}":
+            line = finding("ExecStart=", "ExecStart=paxfs-check " + command)
+            check(line.startswith("ok"), command + ": " + line)
+        line = finding("Environment=PATH=/opt/bin:/usr/sbin:/usr/bin", "ExecStart=", "ExecStart=paxfs-check notify")
+        check(line.startswith("ok"), "the service's PATH is ignored: " + line)
+        for unit, verdict in ("missing.service", "note"), ("paxfsd.service", "ok"):
+            line = finding("[Unit]", "OnFailure=" + unit)
+            check(line.startswith(verdict), unit + ": " + line)
+        check(len(codes) == 1, "a note changes the exit code")
