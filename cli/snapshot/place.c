@@ -32,6 +32,12 @@ static bool is_mount_point(const char *path)
            fs.f_type == FUSE_SUPER_MAGIC && access(status, F_OK) == 0;
 }
 
+static bool is_bind_point(const char *path)
+{
+    struct mountinfo mount;
+    return locate_mount(path, &mount) && !mount.is_whole && strcmp(mount.dir, path) == 0;
+}
+
 static void remove_last(struct place *p)
 {
     char *slash = strrchr(p->path, '/');
@@ -58,7 +64,7 @@ static ssize_t read_trusted_link(const char *path, char target[PATH_MAX])
 
 /* Appends the components of @rest. Returns 0; 1 if it met a symbolic link above the mount point,
  * and has replaced @rest with what remains to be resolved; or -errno. */
-static int append(struct place *p, char rest[PATH_MAX])
+static int append(struct place *p, char rest[PATH_MAX], bool knows_binds)
 {
     char target[PATH_MAX], joined[PATH_MAX];
     for (char *next = rest, *name; (name = strsep(&next, "/"));) {
@@ -75,7 +81,8 @@ static int append(struct place *p, char rest[PATH_MAX])
         if (length < 0)
             return (int)length;
         if (length == 0) {
-            p->mount_size = is_mount_point(p->path) ? strlen(p->path) : 0;
+            bool is_paxfs = is_mount_point(p->path) || (knows_binds && is_bind_point(p->path));
+            p->mount_size = is_paxfs ? strlen(p->path) : 0;
             continue;
         }
         if (snprintf(joined, sizeof joined, "%.*s/%s", (int)length, target, next) >= PATH_MAX)
@@ -87,7 +94,64 @@ static int append(struct place *p, char rest[PATH_MAX])
     return 0;
 }
 
-int place_find(const char *path, struct place *p)
+static bool is_whole_of(const struct mountinfo *mount, const void *bind_mount)
+{
+    const struct mountinfo *bind = bind_mount;
+    struct mountinfo top;
+    return mount->is_whole && mount->major == bind->major && mount->minor == bind->minor &&
+           mountinfo_at(mount->dir, &top) == 0 && top.is_whole && top.major == bind->major &&
+           top.minor == bind->minor;
+}
+
+/* The kernel's path of a bind mount's source is outdated if another host has renamed that. */
+static int check_source(const struct mountinfo *bind, const char *source)
+{
+    struct stat bound, found;
+    int rc = lstat(bind->dir, &bound) < 0 || lstat(source, &found) < 0 ? -errno : 0;
+    if (rc == 0 && bound.st_dev == found.st_dev && bound.st_ino == found.st_ino)
+        return 0;
+    if (rc == -EACCES)
+        complain("%s is a bind mount of %s, which you cannot access; run the command as root",
+                 bind->dir, source);
+    else if (rc == 0 || rc == -ENOENT || rc == -ESTALE ||
+             !mount_fault_report_at("snapshot", source))
+        complain("%s is a bind mount of %s, which has been moved, removed or covered; use the "
+                 "file's path in the mount of the whole filesystem",
+                 bind->dir, source);
+    return -1;
+}
+
+/* Replaces the path of @p, which begins with a bind mount, as place.h describes. */
+static int leave_bind_mount(struct place *p)
+{
+    struct mountinfo bind, whole;
+    char path[PATH_MAX];
+    if (!locate_mount(p->path, &bind)) { /* another filesystem is mounted inside */
+        p->mount_size = 0;
+        return 0;
+    }
+    if (mountinfo_find(is_whole_of, &bind, &whole) < 0) {
+        if (!mount_fault_report_at("snapshot", p->path))
+            complain("%s is a bind mount of a part of a paxfs filesystem, and snapshots need a "
+                     "mount of all of it; mount it here, or run the command where it is mounted",
+                     bind.dir);
+        return -1;
+    }
+    const char *root = bind.is_whole ? "" : bind.root, *inside = p->path + strlen(bind.dir);
+    if (snprintf(path, sizeof path, "%s%s%s", whole.dir, root, inside) >= PATH_MAX) {
+        complain("cannot resolve the path '%s': %s", p->path, strerror(ENAMETOOLONG));
+        return -1;
+    }
+    if (check_source(&bind, FORMATTED("%s%s", whole.dir, root)) < 0)
+        return -1;
+    p->is_bind_point = !inside[0];
+    p->is_read_only = strncmp(bind.options, "ro,", strlen("ro,")) == 0;
+    p->mount_size = strlen(whole.dir);
+    memcpy(p->path, path, sizeof path);
+    return 0;
+}
+
+static int find(const char *path, struct place *p, bool knows_binds)
 {
     char cwd[PATH_MAX] = "", rest[PATH_MAX];
     int rc = 1;
@@ -99,18 +163,30 @@ int place_find(const char *path, struct place *p)
     else if (snprintf(rest, sizeof rest, "%s/%s", cwd, path) >= PATH_MAX)
         rc = -ENAMETOOLONG;
     for (int links = 0; rc == 1; links++)
-        rc = links > SYMLINKS_MAX ? -ELOOP : append(p, rest);
+        rc = links > SYMLINKS_MAX ? -ELOOP : append(p, rest, knows_binds);
     if (rc == -EPERM)
         complain("%s is a symbolic link of another user; use the path that it points to", p->path);
     else if (rc < 0)
         complain("cannot resolve the path '%s': %s", path, strerror(-rc));
     else if (!p->mount_size && mount_fault_report_at("snapshot", p->path))
         return -1;
+    else if (p->mount_size && is_bind_point(FORMATTED("%.*s", (int)p->mount_size, p->path)))
+        rc = leave_bind_mount(p);
     struct mountinfo mount;
     if (rc == 0 && p->mount_size && mountinfo_of(p->path, &mount) == 0 &&
         strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0)
         advice_set_state(mount.source);
     return rc < 0 ? -1 : 0;
+}
+
+int place_find(const char *path, struct place *p)
+{
+    return find(path, p, true);
+}
+
+int place_find_new(const char *path, struct place *p)
+{
+    return find(path, p, false);
 }
 
 const char *place_name(const struct place *p)

@@ -4,20 +4,29 @@
  * therefore opened once. Symbolic links are followed only outside the mount, and only if root or
  * the caller owns them.
  *
+ * Snapshots are visible only in a mount of the whole filesystem, and the cluster knows a file by
+ * its path from the root. A path in a bind mount of a subdirectory is therefore replaced by the
+ * path of the same file in a mount of the whole filesystem.
+ *
  * Functions return 0 or a descriptor, or -1 after they have printed the error. */
 #ifndef CLI_SNAPSHOT_PLACE_H
 #define CLI_SNAPSHOT_PLACE_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 /* A file that need not exist. */
 struct place {
     char path[PATH_MAX]; /* absolute, without "." and ".." */
     size_t mount_size;   /* the length of the paxfs mount point at its start; 0: there is none */
+    bool is_bind_point;  /* the given path was the mount point of such a bind mount */
+    bool is_read_only;   /* the given path was in such a bind mount, which is read-only */
 };
 
 int place_find(const char *path, struct place *p);
+/* For a new file, which can be on any filesystem. A bind mount is treated as another filesystem. */
+int place_find_new(const char *path, struct place *p);
 /* The last component; "" for the root directory of the mount. */
 const char *place_name(const struct place *p);
 /* Finds the state directory of the mount, which has PATH_MAX bytes. */

@@ -200,13 +200,16 @@ static int restore(struct restore *r)
 
 static int find_places(struct restore *r, const char *path, const char *to, bool is_in_place)
 {
-    if (place_find(path, &r->source) < 0 || place_find(to ? to : path, &r->target) < 0)
+    if (place_find(path, &r->source) < 0 ||
+        (to ? place_find_new(to, &r->target) : place_find(path, &r->target)) < 0)
         return -1;
     if (!tree_snapshot_is_name(r->snapshot, strlen(r->snapshot)))
         complain("snapshot '%s' does not exist; see %s", r->snapshot, COMMAND("snapshot list"));
     else if (!r->source.mount_size)
         complain("%s is not below a paxfs mount point; give the file's path in the mount", path);
-    else if (!place_name(&r->target)[0] && !is_in_place)
+    else if (r->target.is_read_only)
+        complain("%s is in a read-only bind mount; to change it, restore %s", path, r->target.path);
+    else if ((!place_name(&r->target)[0] || r->target.is_bind_point) && !is_in_place)
         complain("%s is a mount point; use --in-place, or --to with a new name", to ? to : path);
     else
         return 0;
