@@ -12,6 +12,8 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/text/complain.h"
+#include "cli/backup/directory.h"
+#include "cli/backup/inventory.h"
 #include "cli/backup/verify.h"
 #include "cli/common/print.h"
 #include "cli/common/progress.h"
@@ -143,6 +145,14 @@ static int by_age(const void *first, const void *second)
     return strcmp(a->path, b->path);
 }
 
+/* Whether `paxfs backup init` or `run` keeps this file beside the backups. */
+static bool is_bookkeeping(const char *name, const struct stat *status)
+{
+    bool is_mark = has_suffix(name, DAMAGED_SUFFIX) || has_suffix(name, LOST_SUFFIX);
+    return (is_mark && status->st_size == 0) || strcmp(name, SETTINGS_FILE) == 0 ||
+           strcmp(name, LOCK_FILE) == 0 || strcmp(name, INVENTORY_FILE) == 0;
+}
+
 static int list_directory(struct files *all, const char *dir)
 {
     struct dirent **entries;
@@ -158,7 +168,8 @@ static int list_directory(struct files *all, const char *dir)
         int size = asprintf(&f->path, "%s%s%s", dir, dir[strlen(dir) - 1] == '/' ? "" : "/",
                             entries[i]->d_name);
         ASSERT(size > 0);
-        if (stat(f->path, &status) < 0 || S_ISREG(status.st_mode)) {
+        if (stat(f->path, &status) < 0 ||
+            (S_ISREG(status.st_mode) && !is_bookkeeping(entries[i]->d_name, &status))) {
             classify(f);
             all->count++;
         } else {

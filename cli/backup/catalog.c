@@ -17,10 +17,9 @@
 #include "cli/backup/inventory.h"
 
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
-#define MARK_SUFFIX ".damaged"
 #define READ_FLAGS  (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
 
-enum { CHAIN_NUMBER_MAX = 999999, MARK_SIZE = BACKUP_NAME_SIZE + sizeof MARK_SUFFIX };
+enum { CHAIN_NUMBER_MAX = 999999, MARK_SIZE = BACKUP_NAME_SIZE + sizeof DAMAGED_SUFFIX };
 
 static void set_name(struct backup_entry *e)
 {
@@ -35,7 +34,7 @@ static void set_name(struct backup_entry *e)
 
 static const char *mark_of(const struct backup_entry *e, char mark[MARK_SIZE])
 {
-    snprintf(mark, MARK_SIZE, "%s" MARK_SUFFIX, e->name);
+    snprintf(mark, MARK_SIZE, "%s" DAMAGED_SUFFIX, e->name);
     return mark;
 }
 
@@ -295,7 +294,7 @@ static int confirm_damage(const struct catalog *c, const struct backup_entry *e)
         return rc < 0 ? backup_dir_fail(c->dir, "check", e->name, rc) : 0;
     complain("backup: %s/%s is marked as damaged, but its checksums are correct, so no backup was "
              "deleted; check its chain with paxfs backup verify, then delete either this file or "
-             "its mark %s" MARK_SUFFIX,
+             "its mark %s" DAMAGED_SUFFIX,
              c->dir->path, e->name, e->name);
     return -1;
 }

@@ -24,9 +24,6 @@
 #include "state/config.h"
 #include "state/full_members.h"
 
-#define SETTINGS_FILE "paxfs-backups"
-#define LOCK_FILE     "paxfs-backups.lock"
-
 enum { SETTINGS_SIZE = ESCAPED_SIZE + 512 };
 
 int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc)

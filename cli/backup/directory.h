@@ -12,6 +12,12 @@
 
 #include "cli/backup/retention.h"
 
+#define SETTINGS_FILE "paxfs-backups"
+#define LOCK_FILE     "paxfs-backups.lock"
+/* The suffixes of the empty files that mark a backup (catalog.h, known_losses.h). */
+#define DAMAGED_SUFFIX ".damaged"
+#define LOST_SUFFIX    ".lost"
+
 #define BACKUP_KEEP_DEFAULT       "last=3,daily=7,weekly=4"
 #define BACKUP_FULL_EVERY_DEFAULT "7"
 #define BACKUP_OVERDUE_DEFAULT    "36"

@@ -7,9 +7,7 @@
 
 #include "base/disk.h"
 
-#define SUFFIX ".lost"
-
-enum { MARK_SIZE = BACKUP_NAME_SIZE + sizeof SUFFIX };
+enum { MARK_SIZE = BACKUP_NAME_SIZE + sizeof LOST_SUFFIX };
 
 /* For i below count + unreadable_count: the name of a lost backup's mark, or NULL. */
 static const char *mark_at(const struct catalog *c, size_t i, char mark[MARK_SIZE])
@@ -17,7 +15,7 @@ static const char *mark_at(const struct catalog *c, size_t i, char mark[MARK_SIZ
     const struct backup_entry *e = i < c->count ? &c->entries[i] : &c->unreadable[i - c->count];
     if (i < c->count && (!e->is_kept || e->is_restorable))
         return NULL;
-    snprintf(mark, MARK_SIZE, "%s" SUFFIX, e->name);
+    snprintf(mark, MARK_SIZE, "%s" LOST_SUFFIX, e->name);
     return mark;
 }
 
@@ -33,7 +31,7 @@ static bool is_needed(const struct catalog *c, const char *file)
 static void remove_outdated(const struct catalog *c)
 {
     glob_t found;
-    if (glob(BACKUP_NAME_PATTERN SUFFIX, 0, NULL, &found) != 0)
+    if (glob(BACKUP_NAME_PATTERN LOST_SUFFIX, 0, NULL, &found) != 0)
         return;
     for (size_t i = 0; i < found.gl_pathc; i++) {
         int rc = is_needed(c, found.gl_pathv[i]) ? 0 : disk_remove(found.gl_pathv[i]);

@@ -1,5 +1,5 @@
 """`paxfs backup init`, `run`, `list`, `prune` and `record`, and the age of the last good backup."""
-import fcntl, itertools, os, shutil, time
+import fcntl, itertools, json, os, shutil, time
 
 import harness
 from backup_directories import Directory, flip
@@ -193,3 +193,14 @@ def a_killed_prune_with_new_rules_leaves_no_missing_backup(c):
         PAXFS, "backup", "prune", d.path, "--keep", "last=1", expect=-9)
     d.check_has("1.0 3.0")
     d.command("list")
+
+
+@test(nodes=1)
+def verify_lists_only_the_backups_and_foreign_files_of_a_directory(c):
+    d = Directory(c)
+    d.back_up()
+    backup, = d.files()
+    for path in backup + ".damaged", backup + ".lost", d.path + "/notes":
+        open(path, "w").close()
+    found = {f["path"]: f["result"] for f in json.loads(d.command("verify", "--json").output)["files"]}
+    check(found == {backup: "ok", d.path + "/notes": "skipped"}, found)
