@@ -1,9 +1,11 @@
 #include "cli/backup/monitoring.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/exit_codes.h"
 #include "base/linux/mountinfo.h"
 #include "cli/common/own_state.h"
 #include "cli/snapshot/jobs.h"
@@ -83,4 +85,40 @@ void monitoring_report_failure(const char *state_dir, const char *path, const ch
         if (mount.user == geteuid() && strcmp(mount.source, standard) != 0 &&
             !is_repeated(&mount, i))
             report_to(mount.source, path, cause);
+}
+
+static bool variable_is(const char *name, const char *value)
+{
+    const char *found = getenv(name);
+    return found && strcmp(found, value) == 0;
+}
+
+/* The variables are described in systemd.exec(5). EXIT_CODE and EXIT_STATUS are those of the main
+ * process, and are missing if the service has failed before it started that process. */
+bool monitoring_find_crash(char cause[JOB_DETAIL_MAX + 1])
+{
+    const size_t size = JOB_DETAIL_MAX + 1;
+    const char *status = getenv("EXIT_STATUS");
+    bool has_exited = variable_is("EXIT_CODE", "exited");
+    if (variable_is("SERVICE_RESULT", "success"))
+        return false;
+    if (status && has_exited && strtol(status, NULL, 10) > BACKUP_RUN_WARNING)
+        snprintf(cause, size,
+                 "its service ended with status %.8s; check the drop-ins of paxfs-backup@.service",
+                 status);
+    else if (variable_is("EXIT_STATUS", "SYS"))
+        snprintf(cause, size,
+                 "the run was killed by SIGSYS; remove SystemCallFilter= from the drop-ins of "
+                 "paxfs-backup@.service, or make it a complete list");
+    else if (status && !has_exited)
+        snprintf(cause, size, "the run was killed by signal %.16s", status);
+    else if (!status && (variable_is("SERVICE_RESULT", "signal") ||
+                         variable_is("SERVICE_RESULT", "core-dump")))
+        snprintf(
+            cause, size,
+            "a command before the run was killed; check SystemCallFilter= and ExecStartPre= in "
+            "the drop-ins of paxfs-backup@.service");
+    else
+        return false;
+    return true;
 }

@@ -22,7 +22,7 @@
 static const char usage[] =
     "usage: paxfs backup init DIR [--keep RULES] [--full-every N] [--overdue-after HOURS]\n"
     "                             [--state DIR|MNT]\n"
-    "       paxfs backup run DIR [--full] [--state DIR|MNT]\n"
+    "       paxfs backup run DIR [--full] [--record-crash] [--state DIR|MNT]\n"
     "       paxfs backup list DIR [--json]\n"
     "       paxfs backup prune DIR [--keep RULES] [--lost] [--dry-run]\n"
     "       paxfs backup forget DIR [--host NAME] [--state DIR|MNT]\n"
@@ -35,6 +35,8 @@ static const char usage[] =
     "                  the default is " BACKUP_OVERDUE_DEFAULT ", and 0 means never\n"
     "run adds a backup, verifies it, and then deletes the expired ones. To run it daily:\n"
     "  systemctl enable --now \"paxfs-backup@$(systemd-escape --path DIR).timer\"\n"
+    "  --record-crash  add no backup, but show in paxfs status if the run of a systemd service\n"
+    "                  was killed or could not start; for ExecStopPost=\n"
     "list checks and prints the backups, and exits with 2 if a kept one cannot be restored.\n"
     "prune checks the backups and deletes the expired ones, without a cluster.\n"
     "  --keep RULES    use these rules from now on; this works on a full disk\n"
@@ -87,30 +89,37 @@ static int run(int argc, char **argv)
 {
     const char *state = NULL;
     char state_dir[PATH_MAX], resolved[PATH_MAX];
-    bool is_full = false;
+    char cause[JOB_DETAIL_MAX + 1] = "the directory is not mounted, unreadable or in use";
+    bool is_full = false, records_crash = false;
     const struct argument options[] = {
         {"state", .text = &state},
         {"full", .flag = &is_full},
+        {"record-crash", .flag = &records_crash},
         {"help", 'h', .print = usage},
     };
     const char *path = read_operand(argc, argv, options);
+    if (records_crash && !monitoring_find_crash(cause))
+        return BACKUP_RUN_DONE;
+    if (records_crash)
+        complain("backup: the backup to %s has failed: %s", path, cause);
     drop_capabilities();
     if (state && locate_state_dir(state, state_dir) < 0)
         return BACKUP_RUN_FAILED;
     struct backup_dir d;
     monitoring_resolve(path, resolved);
-    int code = BACKUP_RUN_FAILED, rc = backup_dir_open(&d, path);
+    int code = records_crash ? BACKUP_RUN_DONE : BACKUP_RUN_FAILED;
+    /* The service may have another user, who could not open a lock file that root has created. */
+    int rc = records_crash ? backup_dir_open_unlocked(&d, path) : backup_dir_open(&d, path);
     if (state)
         memcpy(d.state_dir, state_dir, sizeof state_dir);
     else if (rc == 0)
         backup_dir_follow_state(&d);
     /* A light member records no failure, because no later run there could clear it. */
     bool has_data = backup_dir_check_source(d.state_dir) == 0;
-    if (has_data && rc == 0)
+    if (has_data && rc == 0 && !records_crash)
         code = backup_run(&d, is_full);
     else if (has_data)
-        monitoring_report_failure(d.state_dir, resolved,
-                                  "the directory is not mounted, unreadable or in use");
+        monitoring_report_failure(d.state_dir, resolved, cause);
     backup_dir_close(&d);
     return code;
 }

@@ -436,6 +436,34 @@ def the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_dro
 
 
 @test(needs=package, limit=600)
+def the_status_reports_a_backup_service_that_dies_before_it_can_report(package):
+    unit = "paxfs-backup@backups.service"
+
+    def failure(machine, *lines):
+        """Runs the service with a drop-in, and returns the status's report of a failed backup, or ""."""
+        machine.run("install -D /dev/stdin /run/systemd/system/%s.d/test.conf <<'END'\n[Service]\n%s\nEND"
+                    % (unit, "\n".join(lines)))
+        machine.run("systemctl daemon-reload && systemctl reset-failed && systemctl start " + unit, expect=None)
+        reasons = json.loads(machine.run("paxfs status --json", expect=None).output)["reasons"]
+        return "".join(r["text"] for r in reasons if r["code"] == "backup_failed")
+
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared && paxfs backup init /backups")
+        for lines, cause in ((["SystemCallFilter=mincore"], "SIGSYS; remove SystemCallFilter="),
+                             (["SystemCallFilter=mincore", "ExecStartPre=true"], "a command before the run was killed"),
+                             (["ExecStart=", "ExecStart=sh -c 'kill -KILL $$$$'"], "killed by signal KILL"),
+                             (["ExecStart=", "ExecStart=/missing"], "ended with status 203")):
+            text = failure(machine, *lines)
+            check(cause in text, "%s: the status does not report '%s': %s" % (lines, cause, text))
+            check(not failure(machine), "the report outlasts a good run")
+        wait_until(lambda: "killed by SIGSYS" in machine.run("journalctl -u " + unit).output, 10, "a hint in the journal")
+        for line in "ExecCondition=false", "ExecStartPre=false", "ExecStartPost=false":
+            check(not failure(machine, line), line + " counts as a failed backup")
+        text = failure(machine, "Environment=TMPDIR=/missing")
+        check("could not be written or verified" in text, "the run's own cause is lost: " + text)
+
+
+@test(needs=package, limit=600)
 def a_path_unit_reacts_to_an_edit_on_another_host(package):
     with network(2, package) as cluster:
         first, second = cluster
