@@ -295,7 +295,7 @@ int command_mount(int argc, char **argv)
         return abandon(&m, status);
     if (a.updates_fstab)
         status = update_fstab(&a, state_dir, dir);
-    return starting_report("mount", state_dir) < 0 ? MOUNT_FAILED : status;
+    return starting_report("mount", state_dir, NULL) < 0 ? MOUNT_FAILED : status;
 }
 
 static const char umount_usage[] =

@@ -34,10 +34,13 @@ static bool is_same_address(const char *address, const char *name)
                     strcasecmp(address, FORMATTED("[%s]%s", name, port)) == 0);
 }
 
+/* Several members can run on one host, or on hosts with the same name. They get one line. */
 static bool print_members(const msgpack_object *status, const char *name, bool is_error)
 {
     const msgpack_object_array *members = admin_get_array(status, "members");
-    bool is_host = false;
+    char names[MEMBERS_MAX * (MEMBER_NAME_MAX + sizeof ", ")] = "";
+    const char *relation = NULL;
+    uint32_t count = 0;
     if (has_name(members, name) ||
         has_name(admin_get_array(admin_get(status, "membership"), "invited"), name))
         return false;
@@ -46,7 +49,6 @@ static bool print_members(const msgpack_object *status, const char *name, bool i
         admin_get_text(&members->ptr[i], "host_name", host, sizeof host, "");
         admin_get_text(&members->ptr[i], "name", member, sizeof member, "");
         admin_get_text(&members->ptr[i], "address", address, sizeof address, "");
-        const char *relation;
         if (is_same_host(host, name))
             relation = "the host of";
         else if (!is_error && is_same_address(address, name))
@@ -55,16 +57,23 @@ static bool print_members(const msgpack_object *status, const char *name, bool i
             relation = "differs only in case from";
         else
             continue;
-        const char *text =
-            FORMATTED("%s is not a member, but %s the member %s; if you mean that member, write %s",
-                      name, relation, member, member);
-        if (is_error)
-            complain("%s", text);
-        else
-            advice_print(stdout, "%s", text);
-        is_host = true;
+        size_t size = strlen(names);
+        snprintf(names + size, sizeof names - size, "%s%s", count++ ? ", " : "", member);
     }
-    return is_host;
+    if (count == 0)
+        return false;
+    const char *text =
+        count == 1
+            ? FORMATTED(
+                  "%s is not a member, but %s the member %s; if you mean that member, write %s",
+                  name, relation, names, names)
+            : FORMATTED("%s is not a member, but %s the members %s; write the one that you mean",
+                        name, relation, names);
+    if (is_error)
+        complain("%s", text);
+    else
+        advice_print(stdout, "%s", text);
+    return true;
 }
 
 bool host_name_refuse(const msgpack_object *status, const char *name)

@@ -179,7 +179,8 @@ static bool await_settled(const char *state_dir, int wait_ms, bool follows_fetch
         ends = has_settled || clock_now_ns() >= deadline;
         if (ends) {
             progress_erase();
-            print(stdout, &response.result);
+            if (print)
+                print(stdout, &response.result);
         } else {
             usleep(POLL_US);
         }
@@ -192,6 +193,11 @@ static bool await_settled(const char *state_dir, int wait_ms, bool follows_fetch
 bool report_quorum(const char *state_dir, int wait_ms)
 {
     return await_settled(state_dir, wait_ms, false, render_quorum);
+}
+
+bool report_await_quorum(const char *state_dir, int wait_ms)
+{
+    return await_settled(state_dir, wait_ms, false, NULL);
 }
 
 void report_joined(const char *state_dir, int wait_ms)

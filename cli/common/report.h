@@ -15,6 +15,8 @@ int report_verify(const char *state_dir, bool json);
  * (connecting, a host that has just joined fetches its files) until @wait_ms.
  * Returns true if the cluster has settled with a quorum. */
 bool report_quorum(const char *state_dir, int wait_ms);
+/* As report_quorum(), but prints nothing. */
+bool report_await_quorum(const char *state_dir, int wait_ms);
 /* The same after `paxfs join`. On a terminal, it also waits for the files and shows progress. */
 void report_joined(const char *state_dir, int wait_ms);
 

@@ -97,18 +97,17 @@ int starting_mount(const char *state_dir)
     if (mounts && mount_as_before(state_dir, dir, is_listed) < 0) {
         struct config config;
         if (asking_has_lost_address(state_dir, &config)) /* the greater problem, as on a clone */
-            (void)starting_report("start", state_dir);
+            (void)starting_report("start", state_dir, NULL);
         return -EIO;
     }
+    char news[ADVICE_SIZE] = "paxfsd is running";
     if (mounts || state == MOUNT_OURS)
-        printf("paxfsd is running; %s is mounted\n", ESCAPED(dir));
+        advice_format(news, "paxfsd is running; %s is mounted", dir);
     else if (has_dir && state == MOUNT_NONE)
-        advice_print(stdout,
-                     "paxfsd is running; to mount as before, run: paxfs mount %s %s --keep-options",
-                     SHELL_WORD(state_dir), SHELL_WORD(dir));
-    else
-        printf("paxfsd is running\n");
-    return starting_report("start", state_dir);
+        advice_format(
+            news, "paxfsd is running; to mount as before, run: paxfs mount %s %s --keep-options",
+            SHELL_WORD(state_dir), SHELL_WORD(dir));
+    return starting_report("start", state_dir, news);
 }
 
 /* With these reasons, a host cannot do its part, whether or not the others have a quorum. */
@@ -161,14 +160,36 @@ static void mention_advertised_port(const char *state_dir)
                      config.listen, config.local, COMMAND("status"));
 }
 
-int starting_report(const char *verb, const char *state_dir)
+/* A removed or outdated host learns of that only when it has connected, and its daemon then stops.
+ */
+static bool report_exclusion(const char *state_dir)
+{
+    struct admin_response status;
+    /* Until it has connected, a daemon with a corrupt store knows of no other copy. */
+    wait_while(state_dir, "quarantined", CONNECTS_MS);
+    if (daemon_status(state_dir, &status) == 0) {
+        bool is_impaired = has_own_problem(&status.result);
+        admin_response_deinit(&status);
+        if (!is_impaired && report_await_quorum(state_dir, CONNECTS_MS))
+            (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+        wait_while(state_dir, "second_cluster", OLD_HOST_STOPS_MS);
+    }
+    return asking_report_exclusion(state_dir);
+}
+
+int starting_report(const char *verb, const char *state_dir, const char *news)
 {
     struct admin_response status;
     fflush(stdout);
-    /* Until it has connected, a daemon with a corrupt store knows of no other copy. */
-    wait_while(state_dir, "quarantined", CONNECTS_MS);
-    if (daemon_status(state_dir, &status) < 0)
-        return asking_report_exclusion(state_dir) ? -EPERM : 0;
+    if (report_exclusion(state_dir))
+        return -EPERM;
+    bool has_status = daemon_status(state_dir, &status) == 0;
+    if (!has_status && asking_report_exclusion(state_dir))
+        return -EPERM;
+    if (news)
+        advice_print(stdout, "%s", news);
+    if (!has_status)
+        return 0;
     bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)
         render_reasons(stdout, &status.result);
@@ -176,13 +197,9 @@ int starting_report(const char *verb, const char *state_dir)
     admin_response_deinit(&status);
     if (has_moved)
         return -EADDRNOTAVAIL;
-    if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
-        (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
-    else if (!is_impaired)
+    if (!is_impaired && !report_quorum(state_dir, 0))
         mention_advertised_port(state_dir);
-    wait_while(state_dir, "second_cluster", OLD_HOST_STOPS_MS);
-    if (asking_report_exclusion(state_dir))
-        return -EPERM;
+    fflush(stdout);
     char dir[PATH_MAX];
     if (mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED)
         return mount_fault_report(verb, state_dir) ? -EIO : 0;

@@ -13,7 +13,8 @@ int starting_daemon(const char *verb, const char *state_dir);
 int starting_mount(const char *state_dir);
 /* Prints the state of a host that has just started. Fails if every call on its mount fails, or if
  * its address has changed. The daemon and the mount then stay, because the address may return.
- * It also fails if the daemon has learned that this host was removed or is outdated. */
-int starting_report(const char *verb, const char *state_dir);
+ * It also fails if the daemon has learned that this host was removed or is outdated. Otherwise it
+ * first prints the line @news, unless that is NULL. */
+int starting_report(const char *verb, const char *state_dir, const char *news);
 
 #endif

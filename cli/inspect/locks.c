@@ -32,8 +32,9 @@ static int break_locks(const char *state_dir, uint64_t ino)
     buffer_deinit(&params);
     if (rc < 0)
         return EXIT_FAILED;
-    printf("%" PRIu64 " locks of inode %" PRIu64 " were broken\n",
-           admin_get_u64(&response.result, "broken", 0), ino);
+    uint64_t broken = admin_get_u64(&response.result, "broken", 0);
+    printf("%" PRIu64 " %s of inode %" PRIu64 " %s broken\n", broken,
+           broken == 1 ? "lock" : "locks", ino, broken == 1 ? "was" : "were");
     admin_response_deinit(&response);
     return EXIT_FINE;
 }

@@ -60,6 +60,7 @@ static void pack_node(struct buffer *b, const struct host *h)
     pack_key_text(b, "version", PAXFS_VERSION);
     pack_key_u64(b, "pid", (uint64_t)getpid());
     pack_key_text(b, "state_dir", h->state_dir);
+    pack_key_text(b, "last_mount_dir", h->mount.dir[0] ? h->mount.dir : NULL);
     pack_key_u64(b, "uptime_s", (clock_now_ns() - h->started_ns) / NS_PER_S);
     pack_end_map(b, map);
 }

@@ -10,6 +10,7 @@
 #include "node/host/roster.h"
 
 #define FORGET "If you have given up the directory, run %s"
+#define IN_RESTORE_LINE "in the line 'restore' of the status, where only root sees them"
 
 enum problem { BACKUP_FAILED, BACKUP_LOST, BACKUP_OVERDUE, RESTORE_INCOMPLETE };
 
@@ -121,18 +122,16 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
                  host, dir, dir, COMMAND("backup forget %.900s --host %s", dir, host));
     else if (restores_volume(job))
         snprintf(out, ADVICE_SIZE,
-                 "%s shows root the volume and its snapshots. To complete or undo it, on %s, run "
-                 "%s. If you have removed the volume, run paxfs "
-                 "snapshot abandon PATH",
-                 COMMAND("status"), host,
+                 "to complete or undo it, on %s, run %s. If you have removed the volume, run paxfs "
+                 "snapshot abandon PATH. The volume and its snapshots are " IN_RESTORE_LINE,
+                 host,
                  strcmp(host, h->config.name) == 0 ? COMMAND("volume restore NAME@SNAPSHOT")
                                                    : "paxfs volume restore NAME@SNAPSHOT");
     else
         snprintf(out, ADVICE_SIZE,
-                 "%s shows root the path and the snapshots. Complete or undo it with paxfs "
-                 "snapshot restore NAME PATH --in-place, or accept the files as they are with "
-                 "paxfs snapshot abandon PATH",
-                 COMMAND("status"));
+                 "complete or undo it with paxfs snapshot restore NAME PATH --in-place, or accept "
+                 "the files as they are with paxfs snapshot abandon PATH. The path and the "
+                 "snapshots are " IN_RESTORE_LINE);
 }
 
 size_t job_report_problems(const struct host *h, struct job_problem problems[JOB_PROBLEMS])

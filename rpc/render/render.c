@@ -183,8 +183,10 @@ static void render_mount(FILE *out, const msgpack_object *status)
     const msgpack_object *mount = admin_get(status, "mount");
     if (!is_map(mount)) {
         admin_get_text(admin_get(status, "node"), "state_dir", dir, sizeof dir, "STATE");
-        snprintf(line, sizeof line, "not mounted; run paxfs mount %s DIR --keep-options", SHELL_WORD(dir));
-        render_whole_line(out, "mount", line);
+        admin_get_text(admin_get(status, "node"), "last_mount_dir", line, sizeof line, "DIR");
+        render_whole_line(out, "mount",
+                          FORMATTED("not mounted; run paxfs mount %s %s --keep-options",
+                                    SHELL_WORD(dir), SHELL_WORD(line)));
         return;
     }
     uint64_t waiting = admin_get_u64(mount, "waiting", 0);

@@ -204,6 +204,45 @@ def init_fails_on_a_removed_founder(c):
 
 
 @test(nodes=1, up=False, verify=False)
+def start_announces_nothing_on_a_removed_host(c):
+    with Network(c, 3) as network:
+        found_cluster(network.hosts)
+        first, _, third = network.hosts
+        third.run("paxfs stop")
+        says(third.run("paxfs start"), "paxfsd is running")
+        third.run("paxfs stop")
+        first.run("paxfs member remove n3")
+        says(third.run("paxfs start", expect=1), "was removed", "paxfsd is running")
+
+
+@test(shared=True)
+def the_name_of_a_host_with_several_members_gets_one_hint(c):
+    wait_until(lambda: all(m["host_name"] for m in c.status(1)["members"]), 20, "n1 knows all host names")
+    output = paxfs(c, 1, "fence", socket.gethostname(), expect=1).output
+    check(output.count("is not a member") == 1 and "the host of the members n1, n2, n3;" in output, output)
+
+
+@test(shared=True)
+def one_broken_lock_is_not_a_plural(c):
+    with open(c.mnt(1, "locked once"), "w") as f:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        says(run(PAXFS, "locks", "--break", c.mnt(2, "locked once")), "1 lock of inode", "were")
+
+
+@test(nodes=1, verify=False)
+def the_advice_to_mount_has_the_directory_and_the_option_for_the_boot(c):
+    run(PAXFS, "umount", c.mnt(1))
+    wait_until(lambda: c.status(1)["mount"] is None, 10, "the mount has ended")
+    says(run(PAXFS, "status", "--state", c.state(1), expect=None),
+         "paxfs mount %s %s --keep-options" % (c.state(1), c.mnt(1)))
+    backup, listen = c.dir + "/backup", "127.0.0.2:%d" % c.port
+    run(PAXFS, "backup", backup, "--state", c.state(1))
+    says(run(PAXFS, "init", "--state", c.dir + "/new", "--listen", listen), "--update-fstab")
+    says(run(PAXFS, "restore", backup, "--new-cluster", "--state", c.dir + "/restored", "--listen", listen),
+         "--update-fstab")
+
+
+@test(nodes=1, up=False, verify=False)
 def init_warns_of_another_address_in_the_list(c):
     with Network(c, 2) as network:
         line, host = found_cluster(network.hosts)[0], network.hosts[0]

@@ -53,6 +53,7 @@ def the_schedule_spares_the_source_of_a_restore_which_every_host_reports_when_it
     await_problems(c, "restore_incomplete")
     text = status_text(c, 3)
     check("%s from snapshot %s" % (c.mnt(3, "secret"), source) in text and "before-restore-" in text, text)
+    check("paxfs status" not in text, "the status advises itself: " + text)
     check(b"secret" not in read(c.mnt(3, ".paxfs", "status")), "all users can see the path")
     clocks.next_hourly()
     run(*restore_command(c, 3, source))
