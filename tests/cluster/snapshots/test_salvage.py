@@ -179,3 +179,16 @@ def backup_verify_names_each_file_that_would_not_restore(c):
     check_results(2, tue="failed", tue2="ok", wed="ok")
     os.unlink(vault + "/mon")
     check_says(verify(".", expect=2), "needs the backup of snapshot 'mon'")
+
+
+@test(nodes=1)
+def a_padded_backup_is_refused_for_its_extra_bytes_and_can_be_salvaged(c):
+    write(c.mnt(1, "file"), b"kept")
+    run(PAXFS, "snapshot", "create", "mon", "--state", c.state(1))
+    for name, options in ("whole", []), ("snapshot", ["--snapshot", "mon"]):
+        path = os.path.join(c.dir, name + ".pax")
+        run(PAXFS, "backup", path, *options, "--state", c.state(1))
+        write(path, read(path) + bytes(512))
+        check_says(run(PAXFS, "backup", "verify", path, expect=2), "extra bytes after its end", "--salvage")
+        run(PAXFS, "backup", "extract", path, "/file", "--to", path + ".out", "--salvage", expect=None)
+        check(read(path + ".out/file") == b"kept", "the file was not salvaged from the %s backup" % name)
