@@ -1,0 +1,132 @@
+"""An installation reports a host that worked before and does not return to its cluster."""
+import contextlib
+
+from harness import check, test, wait_until
+from machines import form_cluster, run_on_all
+from packages import archive_path, network, package, released_archive, unpack
+
+WARNING = "this host has not returned to its cluster"
+# Only the existing connections continue to work.
+FIREWALL = ("nft 'table inet wall { chain in { type filter hook input priority 0; policy drop; iif lo accept; "
+            "ct state established accept; }; }'")
+
+
+@contextlib.contextmanager
+def cluster(count, package, installation):
+    """Its machines also have the archive in /root/archive."""
+    with network(count, package) as machines:
+        for machine in machines:
+            unpack(machine, archive_path())
+        run_on_all(machines, installation)
+        form_cluster(machines)
+        wait_until(lambda: machines[0].status()["membership"]["voters_up"] == count, 60, "all hosts vote")
+        run_on_all(machines, "paxfs status --wait 50")
+        yield machines
+
+
+def warns(machine, line, code=1, advice="paxfs status --state /var/lib/paxfs"):
+    printed = machine.run(line, expect=code, timeout=240).output
+    check(WARNING in printed and advice in printed and "serves its mount" not in printed, "%s: %s" % (line, printed))
+
+
+def succeeds(machine, line):
+    printed = machine.run(line, timeout=240).output
+    check(WARNING not in printed, "%s: %s" % (line, printed))
+    return printed
+
+
+@test(needs=package, limit=900)
+def behind_a_firewall_the_installer_fails_until_the_host_has_returned(package):
+    with cluster(3, package, "archive/install") as machines:
+        first = machines[0]
+        run_on_all(machines, FIREWALL)
+        warns(first, "archive/install")
+        warns(first, "archive/install")
+        machines[2].run("echo works >/srv/shared/file && sync /srv/shared/file")
+        run_on_all(machines, "nft delete table inet wall")
+        succeeds(first, "archive/install && grep works /srv/shared/file")
+
+
+@test(needs=package, limit=900)
+def behind_a_firewall_the_package_warns_and_a_change_to_the_archive_fails(package):
+    with cluster(3, package, "dpkg -i paxfs.deb") as machines:
+        first = machines[0]
+        run_on_all(machines, FIREWALL)
+        warns(first, "dpkg -i later.deb", code=0)
+        run_on_all(machines, "nft delete table inet wall")
+        succeeds(first, "dpkg -i later.deb")
+        run_on_all(machines, "paxfs status --wait 50")
+        run_on_all(machines, FIREWALL)
+        warns(first, "dpkg --remove paxfs && archive/install")
+
+
+@test(needs=package, limit=900)
+def a_daemon_or_mount_that_cannot_start_fails_the_installer_and_a_repetition_starts_it(package):
+    drop_in = "/etc/systemd/system/paxfsd.service.d"
+    obstacles = {
+        "mkdir {0} && printf '[Service]\\nExecStartPre=/bin/false\\nRestart=no\\n' >{0}/fail.conf".format(drop_in):
+            "rm -r " + drop_in,
+        "printf '#!/bin/sh\\nexit 101\\n' | install /dev/stdin /usr/sbin/policy-rc.d": "rm /usr/sbin/policy-rc.d",
+        "sed -i s/_netdev/misspelled,_netdev/ /etc/fstab": "sed -i s/misspelled,// /etc/fstab && paxfs start",
+    }
+    with cluster(1, package, "archive/install") as (machine,):
+        machine.run("echo kept >/srv/shared/file")
+        for obstacle, remedy in obstacles.items():
+            machine.run("paxfs-uninstall && " + obstacle)
+            warns(machine, "archive/install")
+            succeeds(machine, remedy + " && archive/install && grep kept /srv/shared/file")
+
+
+@test(needs=package, limit=900)
+def a_host_that_did_not_work_or_has_a_masked_unit_does_not_fail_the_installer(package):
+    with cluster(2, package, "archive/install") as (first, second):
+        first.run("ln -sf /dev/null /etc/systemd/system/paxfsd.service && systemctl daemon-reload")
+        succeeds(first, "archive/install && paxfs-uninstall && archive/install && touch /srv/shared/file")
+        succeeds(second, "paxfs stop && archive/install && ! pgrep -x paxfsd")
+        wait_until(lambda: not first.status()["participating"], 30, "the host notices that it has no quorum")
+        succeeds(first, "archive/install && paxfs-uninstall && archive/install")
+
+
+@test(needs=package, limit=1800)
+def after_a_purge_the_installer_fails_and_its_advice_works(package):
+    with cluster(1, package, "dpkg -i paxfs.deb") as (machine,):
+        machine.run("echo kept >/srv/shared/file && dpkg --purge paxfs")
+        for _ in range(2):
+            warns(machine, "archive/install", advice="paxfs mount /var/lib/paxfs DIR --update-fstab")
+        machine.run("paxfs mount /var/lib/paxfs /srv/shared --update-fstab && echo again >>/srv/shared/file")
+        succeeds(machine, "paxfs stop && archive/install")
+        machine.reboot()
+        machine.run("grep kept /srv/shared/file")
+
+
+@test(needs=package, limit=1800)
+def a_member_that_version_1_0_0_has_purged_fails_the_installer(package):
+    with cluster(2, package, "archive/install") as (first, _):
+        unpack(first, released_archive(), "released")
+        first.run("released/install && paxfs-uninstall --purge", timeout=120)
+        warns(first, "archive/install", advice="--update-fstab")
+
+
+@test(needs=package, limit=900)
+def the_installer_replaces_a_package_only_after_it_has_checked_the_archive(package):
+    with cluster(1, package, "dpkg -i paxfs.deb") as (machine,):
+        machine.run("echo kept >/srv/shared/file && cp -a archive cut && truncate -s 1M cut/files/sbin/paxfsd")
+        pid = machine.daemon()
+        machine.run("cut/install --replace-package", expect=1)
+        check(machine.daemon() == pid, "the daemon was stopped")
+        succeeds(machine, "archive/install --replace-package --prefix /opt/paxfs && grep kept /srv/shared/file")
+        machine.reboot()
+        machine.run("grep kept /srv/shared/file && readlink /proc/%d/exe | grep ^/opt/paxfs/" % machine.daemon())
+
+
+@test(needs=package, limit=900)
+def daemons_that_are_not_in_fstab_return_after_a_removal(package):
+    """One is known only by its unit, and the other only by its mount."""
+    with network(1, package) as (machine,):
+        unpack(machine, archive_path())
+        machine.run("archive/install && paxfs init --state /srv/a && "
+                    "mkdir /etc/systemd/system/paxfsd.service.d && printf '[Unit]\\nConditionPathExists=\\n[Service]\\n"
+                    "ExecStart=\\nExecStart=paxfsd --state /srv/a --foreground\\n' "
+                    ">/etc/systemd/system/paxfsd.service.d/state.conf && systemctl daemon-reload && systemctl start paxfsd")
+        machine.run("paxfs init --state /srv/b --listen 10.0.0.1:7610 && paxfs mount /srv/b /srv/shared")
+        succeeds(machine, "paxfs-uninstall && archive/install && paxfs status --state /srv/a && paxfs status --state /srv/b")
