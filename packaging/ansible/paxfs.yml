@@ -80,6 +80,7 @@
       ansible.builtin.assert: {that: paxfs_key | length == 64, quiet: true}
 
     - when: "'installed' not in host.stdout_lines"  # an upgrade here would restart all daemons at the same time
+      vars: {next_step: start}
       block: &install
         - name: Copy the package
           ansible.builtin.copy: {src: "{{ paxfs_package }}", mode: "644",
@@ -95,7 +96,9 @@
             folder=$(mktemp -d)
             trap 'rm -r "$folder"' EXIT
             tar -xzf {{ copied.dest | quote }} -C "$folder"
-            sh "$folder"/*/install {{ '--prefix ' + paxfs_prefix | quote if paxfs_prefix is defined else '' }}
+            PAXFS_NEXT={{ next_step }} sh "$folder"/*/install \
+              {{ '--prefix ' + paxfs_prefix | quote if paxfs_prefix is defined else '' }} \
+              {{ '--replace-package' if replaces_package | default(false) | bool else '' }}
           when: copied.dest.endswith('gz')
 
     - name: Create the cluster, or start a stopped member
@@ -197,7 +200,8 @@
           ansible.builtin.fail: {msg: "{{ join.stderr | default(invitation.stderr) }}"}
           when: invitation.rc != 0 or join.rc != 0
 
-    - name: Mount the filesystem, also at each boot
+    - &mount
+      name: Mount the filesystem, also at each boot
       ansible.builtin.command:  # "defaults" drops the options that the inventory no longer has
         cmd: paxfs mount {{ paxfs_mount | quote }} --update-fstab
              {{ '-o defaults,' ~ paxfs_mount_options | quote if paxfs_mount_options | default('') else '' }}
@@ -228,6 +232,41 @@
       register: schedule
       changed_when: schedule.rc == 0 and (schedule.stdout | from_json).changed
 
+- name: Start the members whose package was removed  # no other host may stop while they are down
+  hosts: paxfs
+  tags: [never, upgrade]
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  environment: *environment
+  vars:
+    ansible_pipelining: true
+    next_step: start
+    is_arbiter: "{{ 'arbiter' in installation.stdout_lines }}"
+  tasks:
+    - name: Examine the installation
+      ansible.builtin.shell: |
+        if ! command -v paxfsd >/dev/null && [ ! -e /var/lib/paxfs/config ]; then
+          echo "This host is not a member. First run the playbook without --tags upgrade." >&2
+          exit 1
+        fi
+        if ! command -v paxfsd >/dev/null ||
+           { [ -e /var/lib/paxfs/was-removed ] && { paxfs status >/dev/null 2>&1; [ $? = 3 ]; }; }; then
+          echo removed
+        elif [ -f /usr/sbin/paxfsd ] && [ ! -L /usr/sbin/paxfsd ]; then
+          echo package
+        fi
+        if grep -qsx arbiter=1 /var/lib/paxfs/config; then echo arbiter; fi
+      register: installation
+      changed_when: false
+
+    - when: "'removed' in installation.stdout_lines"
+      block:
+        - block: *install
+        - name: Start the daemon, also at each boot  # a purge has disabled it, and has removed its entry in /etc/fstab
+          ansible.builtin.shell: systemctl enable paxfsd; paxfs start --state /var/lib/paxfs
+        - *mount
+
 - name: Upgrade and reboot one host at a time
   hosts: paxfs
   tags: [never, upgrade]
@@ -238,6 +277,8 @@
   environment: *environment
   vars:
     ansible_pipelining: true
+    next_step: reboot  # which also replaces a daemon that refuses to restart
+    replaces_package: "{{ 'package' in installation.stdout_lines and paxfs_package.endswith('gz') }}"
     quorum: "{{ (status.stdout | from_json).membership }}"
     is_complete: "{{ status.rc in [0, 1] and quorum.voters_up == quorum.voters and quorum.can_lose > 0
                      and 'member_not_working' not in status.stdout }}"
@@ -249,6 +290,12 @@
       retries: *retries
       changed_when: false
       failed_when: not is_complete
+
+    - name: Wait until the other hosts can spare this one for the change to the archive
+      ansible.builtin.shell: |
+        if paxfs status --help | grep -q can-stop; then paxfs status --can-stop --wait {{ paxfs_wait | default(300) }}; fi
+      when: replaces_package | bool
+      changed_when: false
 
     - block: *install
 

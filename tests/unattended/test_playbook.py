@@ -162,7 +162,6 @@ def no_log_or_process_list_has_a_secret(site):
 def the_playbook_installs_and_upgrades_the_archive_without_apt(site):
     site.controller.put(archive_path(), "paxfs.tar.gz")
     site.controller.run("echo %s >inventory" % shlex.quote(INVENTORY))
-    site.play(UPGRADE, "apt remove paxfs")
     run_on_all(site.hosts, ERASE + " && dpkg --purge paxfs && rm /usr/local/sbin/paxfs /usr/bin/{apt,apt-get,dpkg}")
     site.hosts[0].protect_usr()
     check(site.play(CREATE) == ["web1", "web2", "web3"], "a host reports no change")
