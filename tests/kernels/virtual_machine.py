@@ -8,7 +8,7 @@ import glob, os, re, shlex, shutil, signal, subprocess
 import hosts
 from harness import check, now, run, wait_end
 
-MEMBER, LOGIN = "10.0.0.3", "10.0.1.3"
+MEMBER = "10.0.0.3"
 FSTAB = "/dev/vda / ext4 defaults 0 1\n/dev/vdb /var/lib/paxfs xfs defaults 0 2\n"
 FILES = {
     "etc/fstab": FSTAB,
@@ -16,11 +16,10 @@ FILES = {
     "etc/resolv.conf": "",
     "etc/default/locale": "",
     "etc/apt/sources.list": "",
-    "etc/systemd/network/eth0.network": "[Match]\nName=eth0\n[Network]\nAddress=%s/24\nDHCP=ipv4\n"
-                                        "LinkLocalAddressing=no\nIPv6AcceptRA=no\n" % LOGIN,
     "etc/systemd/logind.conf": "[Login]\nNAutoVTs=0\nUserStopDelaySec=infinity\n",
     "etc/systemd/journald.conf": "[Journal]\nStorage=volatile\nForwardToConsole=yes\nMaxLevelConsole=notice\n",
 }
+NETWORK = "[Match]\nName=eth0\n[Network]\nAddress=%s/24\nDHCP=ipv4\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n"
 # Without wait-online, network-online.target is reached before the address exists, as with allow-hotplug or a VPN.
 MASKED = ["systemd-networkd-wait-online.service", "getty.target", "timers.target", "e2scrub_reap.service",
           "systemd-binfmt.service", "systemd-pstore.service", "modprobe@drm.service", "dev-hugepages.mount",
@@ -32,13 +31,15 @@ URGENT = ["setsid", "nice", "-n", "-10", "sh", "-c", 'echo -10 >/proc/self/autog
 
 
 class VirtualMachine:
-    """For a `with`. @files is the folder that `prepare` filled, and @directory an empty one for the disks."""
+    """For a `with`. @files is the folder that `prepare` filled, and @directory an empty one for the disks.
+    Each machine of a network needs its own @number. Unless it @can_reboot, QEMU exits at a reboot or a panic."""
 
-    def __init__(self, net, files, directory):
+    def __init__(self, net, files, directory, number=3, can_reboot=False):
         self.net, self.root, self.dir = net, files + "/root", directory
         self.qemu = self.dhcp = self.connection = None
-        net.configure("sh", "-ec", "ip address add 10.0.0.254/24 dev br0; ip address add 10.0.1.254/24 dev br0; "
-                                   "ip tuntap add tap0 mode tap; ip link set tap0 master br0 up")
+        self.number, self.address, self.can_reboot = number, "10.0.1.%d" % number, can_reboot
+        net.configure("sh", "-ec", "ip address replace 10.0.0.254/24 dev br0; ip address replace 10.0.1.254/24 dev br0; "
+                                   "ip tuntap add $0 mode tap; ip link set $0 master br0 up", "tap%d" % number)
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory + "/key")
         self.configure_root(files)
         run("mkfs.ext4", "-q", "-d", self.root, directory + "/root", "2G")
@@ -56,7 +57,7 @@ class VirtualMachine:
     def configure_root(self, files):
         with open(self.dir + "/key.pub") as f:
             keys = dict.fromkeys(["root/.ssh/authorized_keys", "home/user/.ssh/authorized_keys"], f.read())
-        for name, text in (FILES | keys).items():
+        for name, text in (FILES | keys | {"etc/systemd/network/eth0.network": NETWORK % self.address}).items():
             path = os.path.join(self.root, name)
             os.makedirs(os.path.dirname(path), exist_ok=True)
             with open(path, "w") as f:
@@ -86,21 +87,35 @@ class VirtualMachine:
 
     def power_on(self):
         """Start the machine, and wait until root has logged in."""
+        self.start_qemu()
+        self.connect()
+
+    def start_qemu(self):
         kernel, = glob.glob(self.root + "/boot/vmlinuz-*")
         disks = [word for name in ("root", "state") for word in
                  ("-drive", "file=%s/%s,format=raw,if=virtio,cache=unsafe" % (self.dir, name))]
         with open(self.dir + "/console", "w") as console:
             self.qemu = self.spawn(
                 *URGENT, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "Westmere", "-m", "1024", "-nographic",
-                "-no-reboot", "-nodefaults", "-serial", "stdio",
+                *([] if self.can_reboot else ["-no-reboot"]), "-nodefaults", "-serial", "stdio",
                 "-kernel", kernel, "-initrd", kernel.replace("vmlinuz", "initrd.img"),
                 "-append", "root=/dev/vda ro console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off "
                            "cryptomgr.notests systemd.show_status=yes systemd.log_color=no", *disks,
-                "-netdev", "tap,id=net,ifname=tap0,script=no,downscript=no",
-                "-device", "virtio-net-pci,netdev=net,romfile=", "-device", "virtio-rng-pci", stdout=console)
+                "-netdev", "tap,id=net,ifname=tap%d,script=no,downscript=no" % self.number,
+                "-device", "virtio-net-pci,netdev=net,romfile=,mac=52:54:00:00:00:%02x" % self.number,
+                "-device", "virtio-rng-pci", stdout=console)
+
+    def connect(self):
+        """Also replaces the connection after a reboot."""
+        self.disconnect()
         self.await_console("OpenBSD Secure Shell server.\n")
         self.connection = self.spawn(*self.ssh("root", "-M", "-N"))
         self.poll(lambda: os.path.exists(self.dir + "/ssh"), 120, "root logs in")
+
+    def disconnect(self):
+        self.connection = end(self.connection)
+        if os.path.exists(self.dir + "/ssh"):
+            os.unlink(self.dir + "/ssh")
 
     def poll(self, condition, seconds, what):
         """Like wait_until(), with an exact limit, and with pauses that leave the processor to the emulation."""
@@ -126,9 +141,8 @@ class VirtualMachine:
 
     def cut_power(self):
         """The machine loses its page cache. The disks keep every write that they have received."""
-        self.qemu, self.connection = end(self.qemu), end(self.connection)
-        if os.path.exists(self.dir + "/ssh"):
-            os.unlink(self.dir + "/ssh")
+        self.qemu = end(self.qemu)
+        self.disconnect()
 
     def shut_down(self):
         """Returns the seconds that the shutdown took."""
@@ -155,7 +169,8 @@ class VirtualMachine:
     def ssh(self, user, *options):
         return ["ssh", "-F", "none", "-i", self.dir + "/key", "-S", self.dir + "/ssh" if user == "root" else "none",
                 "-oBatchMode=yes", "-oIdentitiesOnly=yes", "-oStrictHostKeyChecking=no", "-oLogLevel=ERROR",
-                "-oUserKnownHostsFile=/dev/null", "-oKexAlgorithms=curve25519-sha256", *options, user + "@" + LOGIN]
+                "-oUserKnownHostsFile=/dev/null", "-oKexAlgorithms=curve25519-sha256", *options,
+                user + "@" + self.address]
 
     def run(self, line, seconds=120, expect=0, user="root"):
         """Returns the harness.Result of @line. Root's commands share one connection; other users log in each time."""
@@ -167,6 +182,9 @@ class VirtualMachine:
     def start(self, line):
         """Run @line in the background. Returns a subprocess.Popen with its standard output."""
         return self.spawn(*self.ssh("root"), line, stdout=subprocess.PIPE)
+
+    def put(self, source, path):
+        run("sh", "-c", 'exec "$@" <"$0"', source, *self.on_switch(*self.ssh("root")), "cat >" + path, timeout=300)
 
     def write(self, path, text):
         self.run("printf %%s %s >%s" % (shlex.quote(text), path))
