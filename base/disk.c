@@ -9,9 +9,10 @@
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+#include "base/disk_space.h"
 #include "base/fault.h"
 #include "base/in_place.h"
 #include "base/libc.h"
@@ -74,7 +75,7 @@ int disk_overwrite(const char *path, const void *bytes, size_t size)
     int rc = before("overwrite", path);
     if (rc)
         return rc;
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     return close_after(fd, write_all(fd, bytes, size));
@@ -96,7 +97,7 @@ int disk_read_start(int fd, void *bytes, size_t size)
 
 int disk_read_all(const char *path, void *bytes, size_t room, size_t *size)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     int rc = read_all(fd, bytes, room, size);
@@ -114,7 +115,7 @@ int disk_sync_dir(const char *dir)
     int rc = before("sync-dir", dir);
     if (rc)
         return rc;
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(ANCHORED(dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     return close_after(fd, fsync(fd) ? -errno : 0);
@@ -127,7 +128,7 @@ static int write_synced(const char *path, const void *bytes, size_t size, bool i
     int rc = before("write", path);
     if (rc)
         return rc;
-    int fd = open(path, O_WRONLY | O_CREAT | (is_reused ? 0 : O_TRUNC) | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), O_WRONLY | O_CREAT | (is_reused ? 0 : O_TRUNC) | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     off_t old_size = lseek(fd, 0, SEEK_END);
@@ -149,11 +150,11 @@ static int rename_as(const char *from, const char *to, unsigned flags)
     int rc = before("rename", to);
     if (rc)
         return rc;
-    if (renameat2(AT_FDCWD, from, AT_FDCWD, to, flags) == 0)
+    if (renameat2(AT_FDCWD, ANCHORED(from), AT_FDCWD, ANCHORED(to), flags) == 0)
         return 0;
     if (errno != EINVAL) /* else a filesystem that knows no flags */
         return -errno;
-    return rename(from, to) ? -errno : 0;
+    return rename(ANCHORED(from), ANCHORED(to)) ? -errno : 0;
 }
 
 static int put(const char *dir, const char *name, const void *bytes, size_t size, unsigned flags)
@@ -169,7 +170,7 @@ static int put(const char *dir, const char *name, const void *bytes, size_t size
     if (rc)
         return rc;
     rc = disk_sync_dir(dir);
-    return rc == -ENOSPC ? -EIO : rc;
+    return disk_space_ran_out(rc) ? -EIO : rc;
 }
 
 int disk_replace(const char *dir, const char *name, const void *bytes, size_t size)
@@ -191,8 +192,8 @@ int disk_exchange_unsynced(const char *dir, const char *name, const void *bytes,
     if (rc == 0)
         rc = write_synced(spare, bytes, size, true);
     if (rc == 0)
-        rc = rename_as(spare, path, access(path, F_OK) == 0 ? RENAME_EXCHANGE : 0);
-    if (rc == 0 && access(spare, F_OK) < 0)
+        rc = rename_as(spare, path, access(ANCHORED(path), F_OK) == 0 ? RENAME_EXCHANGE : 0);
+    if (rc == 0 && access(ANCHORED(spare), F_OK) < 0)
         (void)write_synced(spare, bytes, size, true); /* it only reserves the space */
     return rc;
 }
@@ -203,7 +204,7 @@ int disk_exchange(const char *dir, const char *name, const void *bytes, size_t s
     if (rc)
         return rc;
     rc = disk_sync_dir(dir);
-    return rc == -ENOSPC ? -EIO : rc;
+    return disk_space_ran_out(rc) ? -EIO : rc;
 }
 
 int disk_rename(const char *from, const char *to)
@@ -221,7 +222,7 @@ int disk_check_place(int fd, const char *path)
 
 bool disk_is_locked(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
         return false;
     bool is_taken = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
@@ -234,9 +235,9 @@ int disk_make_dir(const char *path)
     int rc = before("mkdir", path);
     if (rc)
         return rc;
-    if (mkdir(path, 0700))
+    if (mkdir(ANCHORED(path), 0700))
         return -errno;
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     in_place_keep(fd);
@@ -249,14 +250,14 @@ int disk_remove(const char *path)
     int rc = before("remove", path);
     if (rc)
         return rc;
-    return remove(path) && errno != ENOENT ? -errno : 0;
+    return remove(ANCHORED(path)) && errno != ENOENT ? -errno : 0;
 }
 
 /* FTW_MOUNT skips the files of an overlayfs over several filesystems, whose device differs from
  * that of their directory. unlink refuses a real mount point. */
 static void remove_skipped_files(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return;
     DIR *dir = fdopendir(fd);
@@ -281,7 +282,7 @@ static int remove_one(const char *path, const struct stat *s, int kind, struct F
 
 int disk_remove_tree(const char *path)
 {
-    int rc = nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    int rc = nftw(ANCHORED(path), remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
     return rc == -1 ? (errno == ENOENT ? 0 : -errno) : rc;
 }
 
@@ -303,7 +304,7 @@ int disk_create(const char *path, int *fd)
     int rc = before("create", path);
     if (rc)
         return rc;
-    *fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    *fd = open(ANCHORED(path), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return *fd < 0 ? -errno : 0;
 }
 
@@ -331,10 +332,9 @@ int disk_write_back(int fd, const char *path)
 
 static int check_free(const char *path, uint64_t size)
 {
-    struct statvfs disk;
-    if (statvfs(path, &disk))
-        return -errno;
-    return disk.f_bavail < size / disk.f_frsize ? -ENOSPC : 0;
+    struct disk_space space;
+    int rc = disk_space_at(path, &space);
+    return rc == 0 && space.available < size ? -ENOSPC : rc;
 }
 
 int disk_has_room(const char *path, uint64_t size)
@@ -342,10 +342,10 @@ int disk_has_room(const char *path, uint64_t size)
     int rc = before("room", path);
     if (rc == 0)
         rc = check_free(path, size);
-    int fd = rc ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    int fd = rc ? -1 : open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return rc;
-    uint64_t uncounted = in_place_uncounted(fd);
+    uint64_t uncounted = disk_space_uncounted(fd);
     rc = check_free(path, size + uncounted);
     if (rc == -ENOSPC && uncounted > 0) { /* it may be overwrites, which take no space */
         (void)syncfs(fd);
@@ -357,6 +357,6 @@ int disk_has_room(const char *path, uint64_t size)
 
 uint64_t disk_size(const char *path)
 {
-    struct statvfs disk;
-    return statvfs(path, &disk) ? UINT64_MAX : (uint64_t)disk.f_blocks * disk.f_frsize;
+    struct disk_space space;
+    return disk_space_at(path, &space) ? UINT64_MAX : space.total;
 }

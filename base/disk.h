@@ -14,7 +14,7 @@ int disk_read_start(int fd, void *bytes, size_t size);
 /* Read all of @path, at most @room bytes; *@size of them. -EFBIG when there are more. */
 int disk_read_all(const char *path, void *bytes, size_t room, size_t *size);
 /* Replace @dir/@name by @bytes durably: temporary file, fsync, rename, fsync of the directory.
- * -ENOSPC: it was not replaced. */
+ * -ENOSPC or -EDQUOT: it was not replaced. */
 int disk_replace(const char *dir, const char *name, const void *bytes, size_t size);
 /* The same, but -EEXIST where it is there already. */
 int disk_make(const char *dir, const char *name, const void *bytes, size_t size);

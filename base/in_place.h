@@ -3,8 +3,6 @@
 #ifndef BASE_IN_PLACE_H
 #define BASE_IN_PLACE_H
 
-#include <stdint.h>
-
 /* Filesystems such as btrfs allocate new blocks for every overwrite, so overwriting preallocated
  * space can fail on a full disk. Sets FS_NOCOW_FL on the empty file @fd, or on the directory @fd
  * for the files created in it later. Filesystems without copy-on-write reject the flag. */
@@ -20,9 +18,5 @@ void in_place_grow_exactly(int fd);
 /* Frees the other blocks that XFS has allocated beyond the end of @fd. The caller must be the
  * file's only writer: data that is appended meanwhile would be lost. */
 void in_place_trim(int fd);
-
-/* Btrfs can count written data as free until it commits. Returns an upper bound of such bytes on
- * the disk of @fd, whoever wrote them; 0 on other filesystems. Call it before statvfs(). */
-uint64_t in_place_uncounted(int fd);
 
 #endif

@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/anchor.h"
 #include "base/fault.h"
 #include "base/disk.h"
 
@@ -81,7 +82,7 @@ int note_remove(const char *state_dir, const char *name)
     int rc = FAULT_STEP("remove", path);
     if (rc < 0)
         return rc;
-    if (unlink(path) < 0)
+    if (unlink(ANCHORED(path)) < 0)
         return errno == ENOENT ? 0 : -errno;
     return disk_sync_dir(state_dir);
 }

@@ -18,6 +18,7 @@
 #include "base/programs.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/fstab.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/service.h"
 #include "cli/common/host.h"
@@ -86,8 +87,10 @@ static void read_mount_arguments(int argc, char **argv, struct mount_arguments *
 /* A mount_exit. */
 static int resolve_mount(const struct mount_arguments *a, char *state_dir, char *dir, bool *is_made)
 {
-    int rc = mountinfo_resolve(a->state, state_dir);
-    if (rc == -ENOENT && strcmp(a->state, HOST_STATE_DIR) == 0) {
+    char cover[COVER_TEXT_SIZE];
+    int rc = displaced_resolve(a->state, state_dir);
+    if (rc == -ENOENT && strcmp(a->state, HOST_STATE_DIR) == 0 &&
+        !cover_hides_state(a->state, cover)) {
         complain(own_state_is_unmounted() ? OWN_STATE_UNMOUNTED
                                           : "this host is not in a cluster yet; create one with "
                                             "paxfs init, or join one with paxfs join TOKEN");
@@ -226,6 +229,7 @@ struct buffered {
 static struct buffered ask_buffered(const char *state_dir)
 {
     struct admin_response response;
+    displaced_warn(state_dir);
     int rc = daemon_status(state_dir, &response);
     if (rc < 0)
         return (struct buffered){.is_held =

@@ -17,6 +17,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/report.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
@@ -182,6 +183,10 @@ int command_restart(int argc, char **argv)
         given = argv[optind];
     if (locate_state_dir(given, state_dir) < 0)
         return RESTART_FAILED;
+    if (displaced_follow(state_dir)) { /* a new holder would start in the other directory */
+        complain("restart: nothing was changed; first return the state directory to its path");
+        return RESTART_FAILED;
+    }
     asking_warn_of_one_copy(state_dir);
     bool has_worked = reports_working(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED, is_mount_kept;

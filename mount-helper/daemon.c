@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
@@ -61,7 +62,7 @@ int daemon_start(const struct daemon_launch *launch, struct daemon_child *child,
 {
     char program[PATH_MAX + sizeof(DAEMON_NAME) + 1];
     programs_find(DAEMON_NAME, program, sizeof(program));
-    int log = open(launch->log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    int log = open(ANCHORED(launch->log_path), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (log < 0) {
         int rc = -errno;
         snprintf(error, error_size, "cannot open the log %s: %s; check the directory",
@@ -87,7 +88,7 @@ static void last_log_line(const char *path, off_t start, char *out, size_t room)
 {
     char bytes[4096];
     snprintf(out, room, "no output in %s", path);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return;
     off_t end = lseek(fd, 0, SEEK_END);

@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/text/complain.h"
 #include "mount-helper/containers.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
 #include "base/linux/mountinfo.h"
@@ -64,7 +65,7 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
 
 static int resolve(const char *source, const char *point, char *state_dir, char *dir)
 {
-    int rc = mountinfo_resolve(source, state_dir);
+    int rc = displaced_resolve(source, state_dir);
     if (rc < 0)
         mounting_complain_of_source(source, rc);
     else if ((rc = mountinfo_resolve(point, dir)) < 0)

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
@@ -25,6 +26,7 @@
 #include "fs/fuse/frontend_init.h"
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/next_daemon.h"
@@ -475,12 +477,15 @@ static bool is_of_a_user(const char *state_dir)
     char path[PATH_MAX + 8];
     struct stat st;
     snprintf(path, sizeof(path), "%s/config", state_dir);
-    return geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0;
+    return geteuid() == 0 && stat(ANCHORED(path), &st) == 0 && st.st_uid != 0;
 }
 
 void mounting_complain_of_source(const char *source, int rc)
 {
-    if (rc == -ENOENT && source[strcspn(source, ":/")] == ':')
+    char cover[COVER_TEXT_SIZE];
+    if (rc == -ENOENT && cover_hides_state(source, cover))
+        complain("%s", cover);
+    else if (rc == -ENOENT && source[strcspn(source, ":/")] == ':')
         complain("cannot mount %s: paxfs has no network client, and the source must be a local "
                  "state directory. Add this host with paxfs join, or export a member's mount over "
                  "NFS (see docs/OPERATING.md, \"Clients without a copy\")",
@@ -494,6 +499,7 @@ int mounting_check_state(const char *state_dir)
     struct config config;
     char error[1024];
     advice_set_state(state_dir);
+    displaced_warn(state_dir);
     int rc = config_load(state_dir, &config, error, sizeof(error));
     if (rc == 0 && is_of_a_user(state_dir)) {
         complain("%s belongs to an unprivileged user; run paxfs mount as that user, or stop the "

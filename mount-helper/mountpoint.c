@@ -1,3 +1,4 @@
+#include "base/anchor.h"
 #include "base/escape.h"
 #include "base/libc.h"
 #include "mount-helper/mountpoint.h"
@@ -164,7 +165,7 @@ void mountpoint_remember(const char *state_dir, const char *dir, bool is_made)
     snprintf(path, sizeof path, "%s/mountpoints", state_dir);
     snprintf(line, sizeof line, "%s %s\n", is_made ? "made" : "guarded",
              escape_line(dir, (char[PATH_MAX]){0}, PATH_MAX));
-    FILE *file = fopen(path, "a+e");
+    FILE *file = fopen(ANCHORED(path), "a+e");
     if (!file)
         return;
     rewind(file);

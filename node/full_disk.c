@@ -4,15 +4,17 @@
 #include <limits.h>
 #include <linux/magic.h>
 #include <stdio.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+#include "base/disk_space.h"
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/note.h"
 #include "mount-helper/holder/holding.h"
 #include "node/host/room.h"
+#include "state/fitness.h"
 
 #define PROBE   "space-probe"
 #define POLL_US 500000
@@ -34,7 +36,7 @@ static bool has_room_for_spare(const struct host *h)
 static bool make_spare(const struct host *h)
 {
     char path[PATH_MAX];
-    int fd = open(spare_path(h, path), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(spare_path(h, path)), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
     bool is_made = lseek(fd, 0, SEEK_END) >= (off_t)SPARE_SIZE;
@@ -49,10 +51,10 @@ static bool make_spare(const struct host *h)
 
 void full_disk_prepare(struct full_disk *f, struct host *h)
 {
-    struct statfs disk;
+    struct disk_space disk;
     *f = (struct full_disk){.host = h, .work.data = f};
-    if (statfs(h->state_dir, &disk) < 0 ||
-        (disk.f_type != XFS_SUPER_MAGIC && disk.f_type != BTRFS_SUPER_MAGIC))
+    if (disk_space_at(h->state_dir, &disk) < 0 ||
+        (disk.type != XFS_SUPER_MAGIC && disk.type != BTRFS_SUPER_MAGIC))
         return;
     f->lacks_spare = !has_room_for_spare(h) || !make_spare(h);
     (void)room_measure(h); /* the first capacity must allow for the spare */
@@ -81,9 +83,9 @@ void full_disk_tick(void *full_disk)
 static bool free_spare(const struct host *h)
 {
     char path[PATH_MAX];
-    if (unlink(spare_path(h, path)) < 0)
+    if (unlink(ANCHORED(spare_path(h, path))) < 0)
         return false;
-    int dir = open(h->state_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int dir = open(ANCHORED(h->state_dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir >= 0) {
         (void)syncfs(dir); /* Btrfs reuses blocks only after a commit */
         close(dir);
@@ -91,7 +93,7 @@ static bool free_spare(const struct host *h)
     return true;
 }
 
-/* The probe also detects a lack of inodes. */
+/* The probe also detects a lack of inodes, and a full quota that the measurement does not show. */
 static bool has_space(struct host *h)
 {
     bool is_written = room_measure(h) && h->room.available >= h->room.shares.floor &&
@@ -103,10 +105,12 @@ void full_disk_wait(struct host *h, const char *error)
 {
     if (free_spare(h))
         return;
-    log_event(LOG_ERROR,
-              "event=start_waits why=\"%s\" what_to_do=\"free space on the disk of %s; the daemon "
-              "then starts, and calls on its mount continue\"",
-              ESCAPED_IN_QUOTES(error), ESCAPED_IN_QUOTES(h->state_dir));
+    log_event(
+        LOG_ERROR,
+        "event=start_waits why=\"%s\" what_to_do=\"free space on the disk of %s%s; the daemon "
+        "then starts, and calls on its mount continue\"",
+        ESCAPED_IN_QUOTES(error), ESCAPED_IN_QUOTES(h->state_dir),
+        fitness_other_remedy(h->room.has_quota_group));
     /* The boot waits for this service, and an administrator must be able to log in. */
     holding_notify("READY=1\nSTATUS=waiting for disk space");
     do

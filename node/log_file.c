@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/log_sink.h"
@@ -101,8 +102,8 @@ void log_file_start(const char *state_dir)
     char path[PATH_MAX];
     struct stat named, used;
     if (snprintf(path, sizeof path, "%s/paxfsd.log", state_dir) >= (int)sizeof path ||
-        stat(path, &named) < 0 || fstat(STDERR_FILENO, &used) < 0 || named.st_dev != used.st_dev ||
-        named.st_ino != used.st_ino)
+        stat(ANCHORED(path), &named) < 0 || fstat(STDERR_FILENO, &used) < 0 ||
+        named.st_dev != used.st_dev || named.st_ino != used.st_ino)
         return;
     pthread_t thread;
     wait_init(&file.changed);

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+#include "base/disk_space.h"
 #include "base/text/arguments.h"
 #include "base/assert.h"
 #include "base/escape.h"
@@ -20,6 +22,7 @@
 #include "fs/fuse/inotify/replayer.h"
 #include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/fault.h"
+#include "mount-helper/holder/displaced.h"
 #include "node/adoption.h"
 #include "node/full_disk.h"
 #include "mount-helper/holder/holder.h"
@@ -135,7 +138,7 @@ static void leave_terminal(const char *state_dir)
 {
     char path[4096];
     snprintf(path, sizeof path, "%s/paxfsd.log", state_dir);
-    int log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    int log = open(ANCHORED(path), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null >= 0) {
         dup2(null, STDIN_FILENO);
@@ -154,7 +157,7 @@ static void leave_terminal(const char *state_dir)
 
 static void write_pid_file(const char *path)
 {
-    FILE *f = path ? fopen(path, "we") : NULL;
+    FILE *f = path ? fopen(ANCHORED(path), "we") : NULL;
     if (f) {
         fprintf(f, "%ld\n", (long)getpid());
         fclose(f);
@@ -167,7 +170,7 @@ static void write_pid_file(const char *path)
 static void remove_pid_file(const char *path)
 {
     if (path)
-        unlink(path);
+        unlink(ANCHORED(path));
 }
 
 /* Executes paxfsd again in this process, to start in quarantine. The state directory's lock is
@@ -216,7 +219,7 @@ static bool is_out_of_reach(const char *state_dir)
     privileges_restore(0);
     int rc = stat(state_dir, &st);
     privileges_restore(before);
-    return rc < 0 || st.st_uid != geteuid();
+    return rc < 0 || stat(ANCHORED(state_dir), &st) < 0 || st.st_uid != geteuid();
 }
 
 /* Restricts this process and all that it executes. No core file is written and no debugger of the
@@ -258,7 +261,7 @@ static int serve(struct node *n, const struct options *o)
     dispatch_init(n);
     node_init(n);
     int rc = node_open(n, error, sizeof error);
-    if (rc == -ENOSPC && o->foreground) {
+    if (disk_space_ran_out(rc) && o->foreground) {
         full_disk_wait(h, error);
         begin_anew(o);
     }
@@ -307,6 +310,17 @@ static int serve(struct node *n, const struct options *o)
     return final_code(h, h->exit_code);
 }
 
+/* After a crash, this daemon continues in the directory of its holder, wherever that is now. */
+static int hold_state_dir(const char *path, char state_dir[PATH_MAX])
+{
+    int rc = displaced_resolve(path, state_dir);
+    if (rc < 0)
+        return rc;
+    (void)displaced_follow(state_dir);
+    (void)anchor_hold(state_dir); /* reading the configuration reports any failure */
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
     static struct node node;
@@ -325,14 +339,17 @@ int main(int argc, char **argv)
         holding_exec(argv);
     }
 
-    char error[1024];
-    char *state_dir = realpath(o.state_dir, NULL);
-    if (!state_dir)
-        return complain(o.state_dir, strerror(errno), "create it with `paxfs init --state DIR`");
+    char error[COVER_TEXT_SIZE];
+    static char state_dir[PATH_MAX];
+    int rc = hold_state_dir(o.state_dir, state_dir);
+    if (rc < 0 && cover_hides_state(o.state_dir, error))
+        return complain(o.state_dir, error, "");
+    if (rc < 0)
+        return complain(o.state_dir, strerror(-rc), "create it with `paxfs init --state DIR`");
     node.host.state_dir = state_dir;
     advice_set_state(state_dir);
     /* Checks that this is a state directory, before a lock file is made in it. */
-    int rc = config_load(state_dir, &node.host.config, error, sizeof error);
+    rc = config_load(state_dir, &node.host.config, error, sizeof error);
     node.host.is_copy = rc == -EPERM;
     if (rc < 0)
         return final_code(&node.host, complain(state_dir, error, ""));
@@ -376,6 +393,5 @@ int main(int argc, char **argv)
     close(lock);
     if (node.host.restarts)
         begin_anew(&o);
-    free(state_dir);
     return rc;
 }

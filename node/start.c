@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/writebehind/sync_delay.h"
+#include "node/host/room.h"
 #include "node/integrity/scrubber.h"
 #include "node/takeover.h"
 #include "node/host/roster.h"
@@ -351,12 +352,7 @@ static int open_ahead(struct node *n)
 static int open_threads(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    const struct shares *shares = &h->room.shares;
-    const char *checkpoints = getenv("PAXFS_CHECKPOINTS"); /* for benchmarks and tests */
-    bool is_off = checkpoints && strcmp(checkpoints, "off") == 0;
-    struct store_thread_bounds bounds = {.commands = is_off ? CHECKPOINT_NEVER : shares->checkpoint,
-                                         .held_back = shares->held_back,
-                                         .commands_meanwhile = shares->log};
+    struct store_thread_bounds bounds = room_store_bounds(h);
     struct store_thread_callbacks store_thread = threads_store_callbacks(n);
     clients_init(&h->clients, h->config.node_id, h->life, threads_wake_for_submit, h);
     int rc = reads_init(&h->reads, h->store, h->pending, host_wake, h);

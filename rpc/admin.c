@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/descriptor.h"
@@ -425,12 +426,12 @@ static int bind_path(int fd, const char *path)
 
 static int listen_on(const char *path)
 {
-    if (unlink(path) < 0 && errno != ENOENT)
+    if (unlink(ANCHORED(path)) < 0 && errno != ENOENT)
         return -errno;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
         return -errno;
-    int rc = bind_path(fd, path);
+    int rc = bind_path(fd, ANCHORED(path));
     if (rc == 0 && listen(fd, ADMIN_CLIENTS_MAX) < 0)
         rc = -errno;
     if (rc == 0)
@@ -481,7 +482,7 @@ void admin_server_close(struct admin_server *s, void (*closed)(void *context), v
     s->closing = true;
     s->closed = closed;
     s->closed_context = context;
-    unlink(s->path);
+    unlink(ANCHORED(s->path));
     while (s->clients)
         close_client(s->clients);
     uv_close((uv_handle_t *)&s->poll, on_listener_closed);

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/limits.h"
 #include "rpc/blocking.h"
@@ -142,7 +143,7 @@ static int decode_response_take(struct frame *frame, struct admin_response *resp
 static int exchange(struct blocking *b, const char *path, const struct buffer *request, int fd,
                     struct admin_response *response)
 {
-    int rc = connect_to(b, path);
+    int rc = connect_to(b, ANCHORED(path));
     if (rc == 0)
         rc = blocking_send(b, request, fd);
     struct frame *frame = NULL;

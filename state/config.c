@@ -9,11 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/note.h"
 #include "base/text/advice.h"
 #include "state/config_internal.h"
+#include "state/cover.h"
 #include "state/wal/wal.h"
 
 /* Sixteen lower-case hexadecimal digits, as written. */
@@ -144,6 +146,9 @@ static int check_parsed(const struct config_lines *l, struct config *c)
 
 static int read_failed(const struct config_complaint *to, const char *dir, int rc)
 {
+    char cover[COVER_TEXT_SIZE];
+    if (rc == -ENOENT && to->text && cover_hides_state(dir, cover))
+        return config_complain(to, rc, "%s", cover);
     if (rc == -ENOENT)
         return config_complain(to, rc,
                                "%s is not a state directory (it has no file `config`); if it is on "
@@ -181,7 +186,7 @@ static bool is_there(const char *dir, const char *name)
 {
     char path[PATH_MAX];
     return snprintf(path, sizeof path, "%s/%s", dir, name) < (int)sizeof path &&
-           access(path, F_OK) == 0;
+           access(ANCHORED(path), F_OK) == 0;
 }
 
 /* A state half of which is another cluster's must not be used. */

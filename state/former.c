@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/limits.h"
 #include "base/disk.h"
 #include "base/note.h"
@@ -23,7 +24,7 @@ static int path_in(const char *dir, const char *name, char path[PATH_MAX])
 bool former_exists(const char *state_dir)
 {
     char path[PATH_MAX];
-    return path_in(state_dir, place, path) == 0 && access(path, F_OK) == 0;
+    return path_in(state_dir, place, path) == 0 && access(ANCHORED(path), F_OK) == 0;
 }
 
 /* Files that belong to a node id: not `config`, which says whose directory it is, nor files that
@@ -63,7 +64,7 @@ static int for_each(const char *dir, bool (*is_one)(const char *name),
                     const char *argument)
 {
     char path[PATH_MAX];
-    DIR *d = opendir(dir);
+    DIR *d = opendir(ANCHORED(dir));
     if (!d)
         return -errno;
     int rc = 0;

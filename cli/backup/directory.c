@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/escape.h"
 #include "base/note.h"
 #include "base/text/advice.h"
@@ -29,7 +30,7 @@ enum { SETTINGS_SIZE = ESCAPED_SIZE + 512 };
 int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc)
 {
     complain("backup: cannot %s %s/%s: %s; %s", action, d->path, name, strerror(-rc),
-             full_disk_is_cause(rc) ? "free some space on that disk"
+             disk_space_ran_out(rc) ? "free some space on that disk"
                                     : "check the directory and its disk");
     return rc;
 }

@@ -9,14 +9,10 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/note.h"
 
 enum { SECTOR_BYTES = 512 };
-
-bool full_disk_is_cause(int rc)
-{
-    return rc == -ENOSPC || rc == -EDQUOT;
-}
 
 static int overwrite(const char *dir, const char *name, const void *bytes, size_t size)
 {
@@ -48,7 +44,7 @@ int full_disk_write_note(const char *name, const char *text)
 {
     struct stat file;
     int rc = note_write(".", name, text);
-    if (!full_disk_is_cause(rc) || stat(name, &file) < 0)
+    if (!disk_space_ran_out(rc) || stat(name, &file) < 0)
         return rc;
     size_t size = (size_t)file.st_size;
     bool needs_block = strlen(text) + NOTE_CHECK_SIZE > howmany(size, SECTOR_BYTES) * SECTOR_BYTES;

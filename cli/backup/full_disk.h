@@ -3,11 +3,6 @@
 #ifndef CLI_BACKUP_FULL_DISK_H
 #define CLI_BACKUP_FULL_DISK_H
 
-#include <stdbool.h>
-
-/* Returns true if the negative errno @rc means that the disk or a quota is full. */
-bool full_disk_is_cause(int rc);
-
 /* Like note_write() in the current directory. If there is no room for a second file, it overwrites
  * the existing one, which is atomic only within a sector. Readers must ignore empty lines at the
  * end of @text. Returns 0 or -errno. */

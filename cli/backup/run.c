@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/text/complain.h"
@@ -175,7 +176,7 @@ static int fetch(struct run *r, int fd)
         rc = backup_stream(&from, fd, where, &response);
     buffer_deinit(&from.params);
     if (rc < 0)
-        return full_disk_is_cause(rc) ? rc : -1;
+        return disk_space_ran_out(rc) ? rc : -1;
     r->bytes = admin_get_u64(&response.result, "bytes", 0);
     admin_response_deinit(&response);
     rc = disk_sync(fd, r->file);
@@ -276,7 +277,7 @@ static int perform(struct run *r, bool is_full)
     has_problem |= !can_prune || (rc == 0 && catalog_prune(c) < 0);
     has_problem |= catalog_save(c) < 0;
     r->has_losses = advice_on_losses(c) > 0 || c->unreadable_count > 0;
-    if (full_disk_is_cause(rc)) {
+    if (disk_space_ran_out(rc)) {
         r->cause = "the backup disk is full";
         advice_on_full_disk(c);
     }

@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/disk_space.h"
 #include "base/text/arguments.h"
 #include "base/escape.h"
 #include "cli/common/alerts.h"
@@ -20,6 +20,7 @@
 #include "base/linux/mountinfo.h"
 #include "cli/common/starting.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/holder/displaced.h"
 #include "rpc/render/render.h"
 #include "cli/common/report.h"
 #include "cli/common/secret_input.h"
@@ -411,19 +412,17 @@ static void warn_of_loopback(const struct arguments *a, const char *name)
 
 static void warn_of_no_capacity(const char *state)
 {
-    struct statvfs disk;
-    if (statvfs(state, &disk) < 0)
+    struct disk_space disk;
+    if (disk_space_at(state, &disk) < 0)
         return;
-    uint64_t total = (uint64_t)disk.f_blocks * disk.f_frsize;
-    uint64_t available = (uint64_t)disk.f_bavail * disk.f_frsize;
-    struct shares shares = shares_of(total);
-    uint64_t reserve = total - shares_for_files(&shares, total);
-    if (available <= reserve)
+    struct shares shares = shares_of(disk.total);
+    uint64_t reserve = disk.total - shares_for_files(&shares, disk.total);
+    if (disk.available <= reserve)
         printf("WARNING: the reserve exceeds the free disk space (paxfs reserves %llu MiB, and "
                "%llu MiB are free), so writes will fail with ENOSPC; free space on this disk, or "
                "enlarge it\n",
                (unsigned long long)((reserve + MIB - 1) / MIB),
-               (unsigned long long)(available / MIB));
+               (unsigned long long)(disk.available / MIB));
 }
 
 static void print_made(const struct arguments *a, const struct config *c, bool is_begun)
@@ -443,6 +442,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (c->member_count == 1 && address_is_loopback(self->address) && !a->advertise)
         warn_of_loopback(a, self->name);
     shared_disk_warn(a->state);
+    host_note_disk(a->state, !is_begun);
     if (!is_begun) /* an existing store and log would count as free space */
         warn_of_no_capacity(a->state);
     print_durable(a, c, is_begun);
@@ -595,7 +595,7 @@ int command_init(int argc, char **argv)
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
     if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
-        asking_report_exclusion(a.state))
+        displaced_refuses("init", a.state) || asking_report_exclusion(a.state))
         return EXIT_FAILED;
     if (is_member_already(&a, &former))
         return confirm_member(&a, &former);

@@ -22,6 +22,7 @@
 #include "cli/common/report.h"
 #include "cli/common/secret_input.h"
 #include "base/text/advice.h"
+#include "mount-helper/holder/displaced.h"
 #include "state/config.h"
 
 #define VOTES_MS 5000 /* to fetch what a new cluster has */
@@ -76,6 +77,7 @@ static void print_done(const struct arguments *a, const struct token *token, con
 {
     char state[PATH_MAX];
     shared_disk_warn(a->state ? a->state : HOST_STATE_DIR);
+    host_note_disk(a->state ? a->state : HOST_STATE_DIR, true);
     if (config_is_arbiter(a->state ? a->state : HOST_STATE_DIR)) {
         printf("%s is an arbiter, listening on %s; it stores no files and has no mount\n",
                token->name, address);
@@ -166,7 +168,7 @@ int command_join(int argc, char **argv)
     }
     const char *state_dir = a.state ? a.state : HOST_STATE_DIR;
     advice_set_state(state_dir);
-    if (choose_endpoint(&a, state_dir, &token, &e) < 0 ||
+    if (displaced_refuses("join", state_dir) || choose_endpoint(&a, state_dir, &token, &e) < 0 ||
         !host_can_listen("join", a.state, e.local) || joining_join(state_dir, &e, &token) < 0)
         return EXIT_FAILED;
     const char *given = a.advertise ? a.advertise : a.listen;

@@ -9,6 +9,7 @@
 #include "base/exit_codes.h"
 #include "base/text/complain.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/next_daemon.h"
 #include "base/text/advice.h"
 #include "state/config.h"
@@ -64,13 +65,23 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
            !address_is_here(resolved);
 }
 
+/* A complete state that was mounted over an older one is no fault. */
+static bool is_out_of_reach(const char *state_dir, char cause[COVER_TEXT_SIZE])
+{
+    struct config c;
+    return displaced_explain(state_dir, cause) ||
+           (config_load(state_dir, &c, NULL, 0) == -ENOENT && cover_hides_state(state_dir, cause));
+}
+
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])
 {
     struct config c;
     char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE], move[CONFIG_MOVE_SIZE];
-    char full[FITNESS_FULL_SIZE];
+    char full[FITNESS_FULL_SIZE], cause[COVER_TEXT_SIZE];
     pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
-    if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
+    if (asking_found_none(rc) && is_out_of_reach(state_dir, cause))
+        snprintf(out, ASKING_PROBLEM_SIZE, "no daemon can be reached, because %s", cause);
+    else if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
     else if (asking_found_none(rc) && was_removed(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,

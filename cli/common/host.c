@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/disk_space.h"
 #include "base/escape.h"
 #include "cli/common/print.h"
 #include "base/text/complain.h"
@@ -20,6 +20,8 @@
 #include "base/linux/mountinfo.h"
 #include "mount-helper/service.h"
 #include "state/config.h"
+#include "state/cover.h"
+#include "state/fitness.h"
 #include "state/shares.h"
 #include "rpc/transport.h"
 
@@ -158,12 +160,23 @@ void host_choose_port(const char *state_dir, const char *member, char address[AD
 
 uint64_t host_capacity(const char *dir)
 {
-    struct statvfs disk;
-    if (statvfs(dir, &disk) < 0)
+    struct disk_space disk;
+    if (disk_space_at(dir, &disk) < 0)
         return 0;
-    struct shares shares = shares_of((uint64_t)disk.f_blocks * disk.f_frsize);
-    uint64_t bytes = shares_for_files(&shares, (uint64_t)disk.f_bavail * disk.f_frsize);
+    struct shares shares = shares_of(disk.total);
+    uint64_t bytes = shares_for_files(&shares, disk.available);
     return bytes ? bytes : 1;
+}
+
+void host_note_disk(const char *state_dir, bool is_new)
+{
+    char limit[FITNESS_NOTE_SIZE], cover[COVER_TEXT_SIZE];
+    if (fitness_has_unread_limit(state_dir, limit))
+        printf("note: %s\n", ESCAPED(limit));
+    if (is_new && cover_hides_state(state_dir, cover))
+        printf("note: this host has an earlier state. To use that one instead, stop the daemon; "
+               "%s\n",
+               ESCAPED(cover));
 }
 
 static bool is_quiet_repetition(const char *state_dir, const char *address)

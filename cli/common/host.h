@@ -35,6 +35,9 @@ void host_choose_port(const char *state_dir, const char *member, char address[AD
  * 0: unknown. */
 uint64_t host_capacity(const char *dir);
 
+/* Prints notes on a limit that paxfs cannot read, and on a state that a new @state_dir hides. */
+void host_note_disk(const char *state_dir, bool is_new);
+
 /* Prints the command that mounts the absolute @state_dir, on a mount point that is not in use. */
 void host_suggest_mount(const char *state_dir);
 

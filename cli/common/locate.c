@@ -19,6 +19,7 @@
 #include "cli/common/own_state.h"
 #include "cli/common/unmounted.h"
 #include "base/linux/mountinfo.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/mount_fault.h"
 
 #define SILENT_WAIT_S 4 /* a shorter wait for a quorum is not worth a message */
@@ -96,6 +97,7 @@ int locate_mounted(char *out)
 static int locate_only_mount(bool uses_current, char *out)
 {
     struct mountinfo current;
+    char cover[COVER_TEXT_SIZE];
     bool own = true;
     int rc = locate_among(own, out);
     if (rc == -ENOENT && own_state_default(out)) /* before somebody else's */
@@ -112,6 +114,8 @@ static int locate_only_mount(bool uses_current, char *out)
     }
     if (rc == -EEXIST)
         complain("several paxfs filesystems are mounted on this host; select one with --state DIR");
+    else if (rc < 0 && cover_hides_state(HOST_STATE_DIR, cover))
+        complain("%s", cover);
     else if (rc < 0 && own_state_is_unmounted())
         complain(OWN_STATE_UNMOUNTED);
     else if (rc < 0 && access(HOST_STATE_DIR, X_OK) < 0 && errno == EACCES)
@@ -150,7 +154,7 @@ static void name_choice(const char *state_dir)
     globfree(&found);
 }
 
-int locate_default(bool uses_current, char *out)
+static int choose_default(bool uses_current, char *out)
 {
     int rc = locate_only_mount(uses_current, out);
     if (rc >= 0)
@@ -162,12 +166,25 @@ int locate_default(bool uses_current, char *out)
     return rc < 0 ? rc : 0;
 }
 
-int locate_state_dir(const char *given, char *out)
+int locate_default(bool uses_current, char *out)
+{
+    int rc = choose_default(uses_current, out);
+    if (rc == 0)
+        displaced_warn(out);
+    return rc;
+}
+
+int locate_path(const char *given, char *out)
 {
     struct mountinfo mount;
     if (!given)
-        return locate_default(true, out);
-    int rc = mountinfo_resolve(given, out);
+        return choose_default(true, out);
+    char cover[COVER_TEXT_SIZE];
+    int rc = displaced_resolve(given, out);
+    if (rc == -ENOENT && cover_hides_state(given, cover)) {
+        complain("%s", cover);
+        return rc;
+    }
     if (rc < 0) {
         complain("state directory %s: %s; check the path, or create it: paxfs init --state %s",
                  given, strerror(-rc), SHELL_WORD(given));
@@ -185,6 +202,14 @@ int locate_state_dir(const char *given, char *out)
     }
     advice_set_state(out);
     return 0;
+}
+
+int locate_state_dir(const char *given, char *out)
+{
+    int rc = locate_path(given, out);
+    if (rc == 0)
+        displaced_warn(out);
+    return rc;
 }
 
 static bool is_number(const char *text, uint64_t *number)
@@ -261,6 +286,7 @@ static int locate_file(const char *verb, const char *file, bool follow, char *st
         if (makedev(mount.major, mount.minor) == status.st_dev) {
             memcpy(state_dir, mount.source, sizeof mount.source);
             advice_set_state(state_dir);
+            displaced_warn(state_dir);
             return 0;
         }
     }

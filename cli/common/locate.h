@@ -14,6 +14,9 @@
  * Returns 0 or -errno, after complaining.
  */
 int locate_state_dir(const char *given, char *out);
+/* The same for a command that itself follows and reports a displaced directory
+ * (mount-helper/holder/displaced.h). */
+int locate_path(const char *given, char *out);
 /* Finds the caller's only paxfs mount, or otherwise HOST_STATE_DIR. With @uses_current, the current
  * directory selects one of several mounts. Returns 0, or -errno after printing an error. */
 int locate_default(bool uses_current, char *out);

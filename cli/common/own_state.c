@@ -11,6 +11,7 @@
 #include "cli/common/host.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/fstab.h"
+#include "mount-helper/holder/displaced.h"
 #include "state/config.h"
 
 #define FSTAB "/etc/fstab"
@@ -49,6 +50,8 @@ bool own_state_default(char *out)
 {
     if (host_has_state())
         return find_same_node(out) || realpath(HOST_STATE_DIR, out);
+    if (displaced_resolve(HOST_STATE_DIR, out) == 0 && displaced_follow(out))
+        return true;
     return find_only_source(out);
 }
 

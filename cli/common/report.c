@@ -24,6 +24,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "mount-helper/fstab.h"
+#include "mount-helper/holder/displaced.h"
 #include "rpc/render/render.h"
 #include "base/text/advice.h"
 #include "rpc/admin.h"
@@ -239,7 +240,7 @@ static int find_target(void *target)
     int rc = public_status_find(t->arguments.state, t->dir);
     t->is_public = rc == 0;
     if (rc == -ENOENT)
-        rc = locate_state_dir(t->arguments.state, t->dir);
+        rc = locate_path(t->arguments.state, t->dir);
     return rc < 0 ? STATUS_NO_DAEMON : STATUS_FINE;
 }
 
@@ -262,7 +263,12 @@ static int print_status(void *target)
                  dir);
         return STATUS_NOT_WORKING;
     }
-    return ask_status(t->dir, t->arguments.json, t->arguments.can_stop);
+    (void)displaced_follow(t->dir);
+    int code = ask_status(t->dir, t->arguments.json, t->arguments.can_stop);
+    fflush(stdout);
+    if (code != STATUS_NO_DAEMON) /* otherwise the error has named the cause */
+        displaced_warn(t->dir);
+    return code;
 }
 
 /* Returns the exit code. @out is as in struct bounded. */
@@ -311,8 +317,10 @@ static int watch_status(struct target *t, bool json)
 static int begin_tests(void *target)
 {
     const struct target *t = target;
-    if (find_target(target) == STATUS_FINE && !t->is_public)
+    if (find_target(target) == STATUS_FINE && !t->is_public) {
+        (void)displaced_follow(t->dir);
         can_stop_begin_tests(t->dir);
+    }
     return STATUS_FINE;
 }
 

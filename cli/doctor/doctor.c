@@ -15,6 +15,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/own_state.h"
 #include "cli/common/usage.h"
+#include "mount-helper/holder/displaced.h"
 #include "rpc/render/render.h"
 #include "base/text/advice.h"
 
@@ -37,7 +38,7 @@ static int find_state(const char *given, char state_dir[PATH_MAX])
         snprintf(state_dir, PATH_MAX, HOST_STATE_DIR);
         return access(state_dir, X_OK) < 0 && errno == EACCES ? 0 : -ENOENT;
     }
-    return locate_state_dir(given, state_dir) < 0 ? -EINVAL : 0;
+    return locate_path(given, state_dir) < 0 ? -EINVAL : 0;
 }
 
 static void ask_daemon(struct doctor *d)
@@ -51,7 +52,9 @@ static void ask_daemon(struct doctor *d)
 
 static void look_at_paxfs(struct doctor *d)
 {
-    char error[1024];
+    char error[COVER_TEXT_SIZE];
+    if (displaced_explain(d->state_dir, error))
+        findings_add(&d->findings, FINDING_FAIL, "state", NULL, "%s", error);
     int rc = config_load(d->state_dir, &d->config, error, sizeof error);
     if (rc < 0) {
         findings_add(&d->findings, FINDING_FAIL, "state",
@@ -97,8 +100,10 @@ static int run_checks(void *data)
     if (rc < 0 && rc != -ENOENT)
         return DOCTOR_WRONG;
     d->state_dir = c->state_dir;
-    if (rc == 0)
+    if (rc == 0) {
+        (void)displaced_follow(d->state_dir);
         ask_daemon(d);
+    }
     if (rc < 0 || !config_is_arbiter(c->state_dir)) {
         doctor_look_at_host(&d->findings, d->state_dir, d->daemon);
         doctor_look_at_kernel(d);

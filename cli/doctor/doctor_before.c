@@ -9,6 +9,7 @@
 #include "cli/doctor/doctor.h"
 #include "rpc/blocking.h"
 #include "rpc/join_client.h"
+#include "state/cover.h"
 
 /* Checks the listen address that `paxfs join` or `paxfs init` would choose. */
 static void check_address(struct findings *f, const char *peer, char own[ADDRESS_MAX + 1])
@@ -70,10 +71,12 @@ static void check_capacity(struct findings *f, const struct token *token, const 
 
 void doctor_look_before(struct findings *f, const struct token *token)
 {
-    char own[ADDRESS_MAX + 1], state[] = HOST_STATE_DIR;
+    char own[ADDRESS_MAX + 1], state[] = HOST_STATE_DIR, cover[COVER_TEXT_SIZE];
     if (own_state_is_unmounted())
         findings_add(f, FINDING_FAIL, "state", "mount the disk that has the state directory",
                      HOST_STATE_DIR " is a symbolic link to a missing directory");
+    else if (!host_has_state() && cover_hides_state(state, cover))
+        findings_add(f, FINDING_WARN, "state", NULL, "%s", cover);
     else
         findings_add(f, FINDING_WARN, "state", "create one with paxfs init or paxfs join",
                      "this host has no state directory yet");

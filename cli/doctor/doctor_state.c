@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/limits.h"
 #include "cli/common/bounded.h"
@@ -58,7 +59,7 @@ static void look_at_filesystem(struct findings *f, const char *dir)
         {"fuse", FINDING_FAIL, "may not honor fsync and may be unsafe for memory-mapped files"},
     };
     struct mountinfo mount;
-    if (mountinfo_of(dir, &mount) < 0)
+    if (ANCHORED(dir) != dir || mountinfo_of(dir, &mount) < 0) /* it may be another mount */
         return;
     for (size_t i = 0; i < ARRAY_COUNT(unfit); i++) {
         if (strncmp(mount.type, unfit[i].type, strlen(unfit[i].type)) != 0 ||
@@ -82,16 +83,19 @@ static void look_at_space(struct findings *f, const char *dir)
                      strerror(-rc));
         return;
     }
-    bool is_short = space.available < 2 * space.floor;
+    bool is_short = space.disk.available < 2 * space.floor;
     findings_add(f,
-                 !is_short                       ? FINDING_OK
-                 : space.available < space.floor ? FINDING_FAIL
-                                                 : FINDING_WARN,
+                 !is_short                            ? FINDING_OK
+                 : space.disk.available < space.floor ? FINDING_FAIL
+                                                      : FINDING_WARN,
                  "disk",
-                 is_short ? "free some space: below the minimum, this host stops participating"
+                 is_short ? FORMATTED("free some space%s: below the minimum, this host stops "
+                                      "participating",
+                                      fitness_other_remedy(space.disk.has_quota_group))
                           : NULL,
-                 "%" PRIu64 " of %" PRIu64 " MiB are free; the minimum is %" PRIu64 " MiB",
-                 space.available / MIB, space.total / MIB, space.floor / MIB);
+                 "%" PRIu64 " of %" PRIu64 " MiB are free%s; the minimum is %" PRIu64 " MiB",
+                 space.disk.available / MIB, space.disk.total / MIB,
+                 space.disk.has_quota_group ? " in its Btrfs quota group" : "", space.floor / MIB);
 }
 
 static int compare(const void *a, const void *b)
@@ -122,7 +126,7 @@ static void look_at_syncs(struct findings *f, const char *dir)
 {
     char path[PATH_MAX];
     uint64_t ns = 0;
-    snprintf(path, sizeof path, "%s/doctor.XXXXXX", dir);
+    snprintf(path, sizeof path, "%s/doctor.XXXXXX", ANCHORED(dir));
     int fd = mkostemp(path, O_CLOEXEC);
     int rc = fd < 0 ? -errno : 0;
     if (rc == 0) {
@@ -217,13 +221,15 @@ static int check_disk(void *data)
     struct disk_check *check = data;
     struct findings *f = &check->findings;
     const char *dir = check->dir;
-    char why[512];
+    char why[512], note[FITNESS_NOTE_SIZE];
     look_at_filesystem(f, dir);
     if (fitness_check(dir, why, sizeof why) == -ENOSPC)
         findings_add(f, FINDING_FAIL, "disk", "move the state directory to a larger disk", "%s",
                      why);
     else
         look_at_space(f, dir);
+    if (fitness_has_unread_limit(dir, note))
+        findings_note(f, "disk", note);
     look_at_syncs(f, dir);
     return 0;
 }
@@ -243,7 +249,7 @@ void doctor_look_at_state(struct doctor *d)
 {
     struct findings *f = &d->findings;
     struct stat st;
-    if (stat(d->state_dir, &st) == 0)
+    if (stat(ANCHORED(d->state_dir), &st) == 0)
         look_at_owner(f, d->state_dir, &st);
     doctor_look_at_disk(f, d->state_dir);
     if (d->daemon)

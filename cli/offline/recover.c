@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/note.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/store.h"
@@ -608,8 +609,8 @@ static int run_locked(const char *state_dir, bool is_forced, struct recovery *r,
     close(lock);
     if (rc < 0 && error[0] == '\0')
         return fail(&w, rc, "%s: %s", state_dir,
-                    rc == -ENOSPC ? "the disk is full; free some space, then try again"
-                                  : strerror(-rc));
+                    disk_space_ran_out(rc) ? "the disk is full; free some space, then try again"
+                                           : strerror(-rc));
     return rc;
 }
 

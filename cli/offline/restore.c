@@ -13,6 +13,7 @@
 #include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/level.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/store.h"
@@ -302,7 +303,7 @@ int restore_run(struct chain *chain, const char *state_dir, const char *name, co
     }
     if (rc < 0 && error[0] == '\0')
         return fail(&r, rc, "%s: %s", state_dir,
-                    rc == -ENOSPC ? "the disk is full; free some space, then try again"
-                                  : strerror(-rc));
+                    disk_space_ran_out(rc) ? "the disk is full; free some space, then try again"
+                                           : strerror(-rc));
     return rc;
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/text/advice.h"
@@ -46,7 +47,7 @@ static int add(const char *state_dir, enum job_step step, const struct job *job)
 static int take_token(struct running_job *j, const char *state_dir)
 {
     uint64_t random = 0;
-    j->lock = open(state_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    j->lock = open(ANCHORED(state_dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (j->lock >= 0 && getrandom(&random, sizeof random, 0) == (ssize_t)sizeof random) {
         j->job.token = random % JOB_TOKEN_MAX + 1;
         struct flock lock = {.l_type = F_RDLCK, .l_start = (off_t)j->job.token, .l_len = 1};

@@ -1,9 +1,12 @@
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
-#include <sys/statvfs.h>
+#include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/claims.h"
 #include "fs/store/lmdb/guard.h"
@@ -41,13 +44,23 @@ static int meta_store(struct store *s)
     return record_put_unsummed(s, DB_META, key, value);
 }
 
+/* Finds a full quota that the measurement does not show. */
+static bool refuses_space(const char *dir)
+{
+    int fd = open(ANCHORED(dir), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    int rc = fd < 0 || fallocate(fd, 0, 0, FULL_DISK_BYTES) < 0 ? -errno : 0;
+    if (fd >= 0)
+        close(fd);
+    return disk_space_ran_out(rc);
+}
+
 /* LMDB reports a short write as EIO, and a full disk causes short writes. */
 static int explain_eio(const struct store *s, int rc)
 {
-    struct statvfs disk;
-    if (rc != -EIO || statvfs(s->state_dir, &disk))
+    struct disk_space space;
+    if (rc != -EIO || disk_space_at(s->state_dir, &space))
         return rc;
-    return disk.f_bavail * disk.f_frsize < FULL_DISK_BYTES ? -ENOSPC : rc;
+    return space.available < FULL_DISK_BYTES || refuses_space(s->state_dir) ? -ENOSPC : rc;
 }
 
 int store_begin(struct store *s)

@@ -9,8 +9,10 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "base/disk_space.h"
 #include "base/fault.h"
 #include "base/disk.h"
 #include "fs/store/store.h"
@@ -101,7 +103,7 @@ int checkpoint_save(const char *state_dir, const struct checkpoint *c)
 
 int checkpoint_hold_directory(struct store *s)
 {
-    s->directory = open(s->state_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    s->directory = open(ANCHORED(s->state_dir), O_PATH | O_DIRECTORY | O_CLOEXEC);
     return s->directory < 0 ? -errno : 0;
 }
 
@@ -110,11 +112,11 @@ int checkpoint_hold_directory(struct store *s)
 int checkpoint_replace(const struct store *s, const struct checkpoint *c)
 {
     struct stat environment;
-    if (disk_check_place(s->directory, s->state_dir) < 0 ||
+    if (disk_check_place(s->directory, ANCHORED(s->state_dir)) < 0 ||
         fstatat(s->directory, c->name, &environment, 0) < 0)
         return -ENOSPC;
     int rc = checkpoint_save(s->state_dir, c);
-    return rc ? rc : disk_check_place(s->directory, s->state_dir);
+    return rc ? rc : disk_check_place(s->directory, ANCHORED(s->state_dir));
 }
 
 void checkpoint_free(struct checkpoint *c)
@@ -182,7 +184,7 @@ static int sync_pages(struct store *s)
         rc = FAULT_STEP("sync", "data.mdb");
     if (rc == 0)
         rc = store_errno(mdb_env_sync(s->env, 1));
-    return rc == -ENOSPC ? -EIO : rc;
+    return disk_space_ran_out(rc) ? -EIO : rc;
 }
 
 int store_checkpoint_finish(struct store *s, struct store_checkpoint *c)
@@ -196,7 +198,7 @@ int store_checkpoint_finish(struct store *s, struct store_checkpoint *c)
         store_count_free(s, s->pinned);
         atomic_store(&s->checkpointed, c->checkpoint.applied);
         atomic_store(&s->checkpointing, false);
-    } else if (rc == -ENOSPC) { /* the one before is in its place */
+    } else if (disk_space_ran_out(rc)) { /* the one before is in its place */
         mdb_txn_abort(c->pinned);
         atomic_store(&s->checkpointing, false);
     } else {

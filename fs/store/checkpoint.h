@@ -29,7 +29,8 @@ int checkpoint_save(const char *state_dir, const struct checkpoint *c);
 /* Open the state directory of @s for checkpoint_replace(). 0 or -errno. */
 int checkpoint_hold_directory(struct store *s);
 /* checkpoint_save() for an open store. Also -ENOSPC if its directory is moved or covered, or lacks
- * the environment of @c; -ENOENT if it is moved or covered during the call. */
+ * the environment of @c; -ENOENT if it is moved or covered during the call. The daemon's directory
+ * is anchored, so a move or a cover has no effect there. */
 int checkpoint_replace(const struct store *s, const struct checkpoint *c);
 void checkpoint_free(struct checkpoint *c);
 

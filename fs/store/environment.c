@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
@@ -81,7 +82,7 @@ int environment_exists(const struct store *s, const char *name)
     int rc = environment_path(path, s, name, NULL);
     if (rc)
         return rc;
-    if (access(path, F_OK) == 0)
+    if (access(ANCHORED(path), F_OK) == 0)
         return 1;
     return errno == ENOENT ? 0 : -errno;
 }
@@ -89,7 +90,7 @@ int environment_exists(const struct store *s, const char *name)
 int environment_last(const struct store *s, uint64_t *number)
 {
     *number = 0;
-    DIR *dir = opendir(s->state_dir);
+    DIR *dir = opendir(ANCHORED(s->state_dir));
     if (!dir)
         return -errno;
     struct dirent *entry;
@@ -110,7 +111,7 @@ int environment_remove(const struct store *s, const char *name)
 
 int environment_remove_others(const struct store *s)
 {
-    DIR *dir = opendir(s->state_dir);
+    DIR *dir = opendir(ANCHORED(s->state_dir));
     if (!dir)
         return -errno;
     int rc = 0;
@@ -142,7 +143,7 @@ static int lay_lock(const char *lock)
     if (fd < 0)
         return -1;
     snprintf(memory, sizeof memory, "/proc/self/fd/%d", fd);
-    if ((unlink(lock) == 0 || errno == ENOENT) && symlink(memory, lock) == 0)
+    if ((unlink(ANCHORED(lock)) == 0 || errno == ENOENT) && symlink(memory, ANCHORED(lock)) == 0)
         return fd;
     close(fd);
     return -1;
@@ -157,9 +158,9 @@ static int open_with_lock(MDB_env *env, const char *path)
     char lock[PATH_MAX + sizeof "/lock.mdb"];
     snprintf(lock, sizeof lock, "%s/lock.mdb", path);
     int fd = lay_lock(lock);
-    int rc = mdb_env_open(env, path, MDB_NOSYNC | MDB_NOTLS, 0600);
+    int rc = mdb_env_open(env, ANCHORED(path), MDB_NOSYNC | MDB_NOTLS, 0600);
     if (fd >= 0) {
-        (void)unlink(lock);
+        (void)unlink(ANCHORED(lock));
         close(fd);
     }
     return rc;
@@ -229,14 +230,14 @@ static uint64_t map_size_for(const char *file)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, find_usual_map_size);
     struct stat status;
-    bool is_large =
-        stat(file, &status) == 0 && (uint64_t)status.st_size > usual_map_size - usual_map_size / 16;
+    bool is_large = stat(ANCHORED(file), &status) == 0 &&
+                    (uint64_t)status.st_size > usual_map_size - usual_map_size / 16;
     return is_large ? MAP_SIZE_MAX : usual_map_size;
 }
 
 int environment_create_file(const char *file)
 {
-    int fd = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(file), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     int rc = format_write_empty(fd, FORMAT_PAGE_SIZE);
@@ -258,7 +259,7 @@ int environment_open(struct store *s, const char *name)
     int rc = environment_path(path, s, name, NULL);
     if (rc == 0)
         rc = environment_path(file, s, name, "data.mdb");
-    if (rc == 0 && access(file, F_OK) != 0)
+    if (rc == 0 && access(ANCHORED(file), F_OK) != 0)
         rc = environment_create_file(file);
     if (rc)
         return rc;

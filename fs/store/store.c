@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/checkpoint.h"
@@ -132,7 +133,7 @@ static int finish_creation(struct store *s)
         rc = environment_path(to, s, s->name, NULL);
     if (rc)
         return rc;
-    if (rename(from, to))
+    if (rename(ANCHORED(from), ANCHORED(to)))
         return -errno;
     return disk_sync_dir(s->state_dir);
 }
@@ -141,7 +142,7 @@ static int finish_creation(struct store *s)
 static int check_pages(struct store *s, const char *path, const struct checkpoint *c,
                        struct pages_found *found)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     int rc = environment_learn_pages(s, fd, c->metas, c->page_size, found);
@@ -157,7 +158,7 @@ static int open_at_checkpoint(struct store *s, const struct checkpoint *c, bool 
     int rc = environment_path(path, s, s->name, "data.mdb");
     if (rc == 0)
         rc = environment_path(lock, s, s->name, "lock.mdb");
-    if (rc == 0 && unlink(lock) && errno != ENOENT)
+    if (rc == 0 && unlink(ANCHORED(lock)) && errno != ENOENT)
         rc = -errno;
     if (rc == 0 && checks)
         rc = check_pages(s, path, c, found);

@@ -303,7 +303,7 @@ int64_t store_seek(struct store_reader *r, uint64_t ino, uint64_t offset, int wh
 struct store_usage {
     uint64_t next_ino; /* above all inode numbers, including those reserved for write-behind */
     uint64_t inodes, bytes;         /* in the state: the same on every replica */
-    uint64_t disk_total, disk_free; /* of this host's state directory */
+    uint64_t disk_total, disk_free; /* of this host's disk; only while there is no capacity */
     uint64_t orphans;
     uint64_t space, capacity; /* in the state: fs/store/space.h */
 };

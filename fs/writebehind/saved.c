@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/anchor.h"
 #include "base/disk.h"
 #include "fs/store/lmdb/format.h"
 
@@ -64,7 +65,7 @@ bool saved_exists(const char *state_dir)
 {
     char path[PATH_MAX];
     path_in(state_dir, path);
-    return access(path, F_OK) == 0;
+    return access(ANCHORED(path), F_OK) == 0;
 }
 
 static int write_range(int fd, const uint8_t *bytes, size_t from, size_t to)
@@ -110,7 +111,7 @@ int saved_read(const char *state_dir, int memory)
 {
     char path[PATH_MAX];
     path_in(state_dir, path);
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    int file = open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (file < 0)
         return -errno;
     int rc = read_file(file, memory);

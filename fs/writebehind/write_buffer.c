@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "fs/writebehind/outcomes.h"
 #include "fs/store/claims.h"
@@ -64,9 +65,9 @@ static int link_to(const char *path, int memory)
 {
     char target[32];
     snprintf(target, sizeof target, "/proc/self/fd/%d", memory);
-    if (unlink(path) && errno != ENOENT)
+    if (unlink(ANCHORED(path)) && errno != ENOENT)
         return -errno;
-    return symlink(target, path) ? -errno : 0;
+    return symlink(target, ANCHORED(path)) ? -errno : 0;
 }
 
 /* LMDB opens its data file and its reader table by name, so both memfds get a temporary link. */
@@ -82,10 +83,10 @@ static int open_env(struct store *s, int memory)
     if (rc == 0)
         rc = link_to(lock, readers);
     if (rc == 0)
-        rc = store_errno(
-            mdb_env_open(s->env, path, MDB_NOSUBDIR | MDB_NOSYNC | MDB_NOTLS | MDB_WRITEMAP, 0600));
-    (void)unlink(path);
-    (void)unlink(lock);
+        rc = store_errno(mdb_env_open(s->env, ANCHORED(path),
+                                      MDB_NOSUBDIR | MDB_NOSYNC | MDB_NOTLS | MDB_WRITEMAP, 0600));
+    (void)unlink(ANCHORED(path));
+    (void)unlink(ANCHORED(lock));
     close(readers);
     return rc;
 }

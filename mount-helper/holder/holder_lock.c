@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+
 #define LOCK_FILE "holder.lock"
 
 enum { HOLDER_EXIT_MS = 1000, POLL_MS = 10 };
@@ -15,7 +17,7 @@ static int open_in(const char *state_dir, const char *name, int flags)
     char path[PATH_MAX];
     if (snprintf(path, sizeof path, "%s/%s", state_dir, name) >= (int)sizeof path)
         return -ENAMETOOLONG;
-    int fd = open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     return fd < 0 ? -errno : fd;
 }
 

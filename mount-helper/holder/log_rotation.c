@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/in_place.h"
 
 #define LOG_NAME "/paxfsd.log"
@@ -43,9 +44,9 @@ void log_rotation_follow(void)
     if (!path[0])
         find_path(path);
     if (!path[0] || fstat(STDERR_FILENO, &used) < 0 ||
-        (stat(path, &named) == 0 && is_same_file(&named, &used)))
+        (stat(ANCHORED(path), &named) == 0 && is_same_file(&named, &used)))
         return;
-    int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return; /* the lines go to the previous file until a later call succeeds */
     in_place_grow_exactly(fd);

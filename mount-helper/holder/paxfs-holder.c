@@ -25,6 +25,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/descriptor.h"
 #include "base/libc.h"
 #include "mount-helper/holder/holder.h"
@@ -128,12 +129,23 @@ static int above_all(int fd)
     return moved;
 }
 
+/* Locks the state directory, and holds it, so that commands and the next daemon find it even if it
+ * is covered or moved (mount-helper/holder/displaced.h). Returns as holder_lock_take(). */
+static int take_state_dir(const char *state_dir)
+{
+    char real[PATH_MAX];
+    int rc = holder_lock_take(state_dir);
+    if (rc == 0 && realpath(state_dir, real))
+        (void)anchor_hold(real);
+    return rc;
+}
+
 static int start_daemon(struct holder *h)
 {
     int ends[2];
     log_rotation_follow();
     if (h->state_dir && !h->has_lock)
-        h->has_lock = holder_lock_take(h->state_dir) == 0;
+        h->has_lock = take_state_dir(h->state_dir) == 0;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
         return -errno;
     h->socket = above_all(ends[0]);
@@ -470,7 +482,7 @@ static const char *find_state_dir(int count, char **command)
 static bool lock_state_dir(const char *state_dir, bool *has_lock)
 {
     char other[HOLDER_LABEL_SIZE];
-    int rc = state_dir ? holder_lock_take(state_dir) : 0;
+    int rc = state_dir ? take_state_dir(state_dir) : 0;
     *has_lock = rc == 0;
     if (rc == -EWOULDBLOCK && !getenv(HOLDER_ADOPTED_VARIABLE)) {
         dprintf(STDERR_FILENO,

@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/log.h"
 #include "base/queue.h"
 #include "fs/command.h"
@@ -43,7 +44,9 @@ struct store_thread {
     struct queue_item *given, **given_end; /* the loop's: since its last commit */
     struct queue queue;
     atomic_bool has_garbage, stops;
-    struct store_thread_bounds bounds;
+    struct {
+        _Atomic uint64_t commands, held_back, commands_meanwhile;
+    } bounds;
     _Atomic uint64_t transactions, slots;
     _Atomic uint64_t announced;  /* the callbacks have heard of all slots up to it */
     _Atomic uint64_t decided_ns; /* of the last store_thread_apply() */
@@ -182,9 +185,9 @@ static int make_room(struct store_thread *s)
 static int apply_batch_with_room(struct store_thread *s, size_t *count)
 {
     int rc = apply_batch(s, count);
-    if (rc == -ENOSPC)
+    if (disk_space_ran_out(rc))
         log_event(LOG_ERROR, "event=store_waits why=\"the disk is full\"");
-    while (rc == -ENOSPC && !atomic_load(&s->stops)) {
+    while (disk_space_ran_out(rc) && !atomic_load(&s->stops)) {
         struct timespec pause = {.tv_nsec = STORE_AGAIN_MS * NS_PER_MS};
         rc = make_room(s);
         if (rc < 0)
@@ -260,11 +263,10 @@ static bool is_time_for_checkpoint(struct store_thread *s)
 
 static int checkpoint_if_due(struct store_thread *s)
 {
-    const struct store_thread_bounds *b = &s->bounds;
-    bool is_due = s->bytes_since + s->stripped_since >= b->commands ||
-                  is_time_for_checkpoint(s) ||
-                  store_held_back(s->store) >= b->held_back;
-    if (!is_due || !has_news(s) || b->commands == CHECKPOINT_NEVER || !store_has_room(s->store))
+    bool is_due = s->bytes_since + s->stripped_since >= s->bounds.commands ||
+                  is_time_for_checkpoint(s) || store_held_back(s->store) >= s->bounds.held_back;
+    if (!is_due || !has_news(s) || s->bounds.commands == CHECKPOINT_NEVER ||
+        !store_has_room(s->store))
         return 0;
     if (is_writing_checkpoint(s))
         bound_growth(s);
@@ -304,7 +306,7 @@ static int repair_if_asked(struct store_thread *s)
     s->bytes_since += rc == 0 ? s->value_size : 0; /* so that a checkpoint has it */
     free(value);
     atomic_store(&s->value, NULL);
-    bool has_failed = rc && rc != -ESTALE && rc != -EBADMSG && rc != -ENOSPC;
+    bool has_failed = rc && rc != -ESTALE && rc != -EBADMSG && !disk_space_ran_out(rc);
     if (!has_failed)
         s->callbacks.on_repaired(s->callbacks.context, rc);
     return has_failed ? rc : 0;
@@ -316,7 +318,7 @@ static int update_sums_if_ticked(struct store_thread *s)
     int rc = s->is_ticked && !atomic_load(&s->stops) ? store_update_sums(s->store) : 0;
     s->is_ticked = false;
     s->bytes_since += rc > 0; /* so that a checkpoint has them */
-    return rc > 0 || rc == -ENOSPC || rc == -EBADMSG ? 0 : rc;
+    return rc > 0 || disk_space_ran_out(rc) || rc == -EBADMSG ? 0 : rc;
 }
 
 static void free_decided(struct decided *d)
@@ -443,7 +445,7 @@ static void *checkpointer_main(void *argument)
         int rc = -EIO;
         if (s->callbacks.wait_durable(s->callbacks.context, persisted))
             rc = store_checkpoint_finish(s->store, checkpoint);
-        if (rc == -ENOSPC)
+        if (disk_space_ran_out(rc))
             rc = 0; /* the next one is due as if this had not been */
         if (rc < 0)
             s->callbacks.on_failure(s->callbacks.context, "checkpoint", rc);
@@ -457,6 +459,13 @@ static void *checkpointer_main(void *argument)
     return NULL;
 }
 
+void store_thread_set_bounds(struct store_thread *s, struct store_thread_bounds bounds)
+{
+    s->bounds.commands = bounds.commands;
+    s->bounds.held_back = bounds.held_back;
+    s->bounds.commands_meanwhile = bounds.commands_meanwhile;
+}
+
 int store_thread_start(struct store *store, uint64_t node_id,
                        const struct store_thread_bounds *bounds,
                        const struct store_thread_callbacks *callbacks, struct store_thread **out)
@@ -466,7 +475,7 @@ int store_thread_start(struct store *store, uint64_t node_id,
         return -ENOMEM;
     s->store = store;
     s->node_id = node_id;
-    s->bounds = *bounds;
+    store_thread_set_bounds(s, *bounds);
     s->callbacks = *callbacks;
     s->given_end = &s->given;
     /* A daemon that is killed again and again would replay more each time: much of it is saved

@@ -70,6 +70,8 @@ struct store_thread_callbacks {
 /* @s stays the caller's. @node_id tells own commands. 0 or -errno. */
 int store_thread_start(struct store *s, uint64_t node_id, const struct store_thread_bounds *bounds,
                        const struct store_thread_callbacks *callbacks, struct store_thread **out);
+/* Any thread. */
+void store_thread_set_bounds(struct store_thread *s, struct store_thread_bounds bounds);
 /* Loop thread, in slot order. A reference to the command is taken. Never blocks: the core bounds
  * what is decided and not applied. @persisted: the PERSISTs of this slot are numbered no higher; a
  * checkpoint that covers it waits for them. */

@@ -87,6 +87,7 @@ struct room {
     uint64_t total, available; /* for ordinary users */
     bool is_short;             /* fell below the floor, and has not recovered to twice the floor */
     bool is_paused;            /* the core receives no events because the disk is short */
+    bool has_quota_group;      /* as in struct disk_space */
     bool is_delayed;           /* Btrfs counts new data only when it commits, up to 30 s later */
     /* If is_delayed: the range of the own files' size in this period and the previous one, and
      * the last estimate of that size plus the free space. See room_observe(). */

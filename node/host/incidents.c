@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -60,7 +61,8 @@ static const char *marker_path(const char *state_dir, char path[PATH_MAX])
 static bool set_marker(const char *state_dir)
 {
     char path[PATH_MAX];
-    int fd = open(marker_path(state_dir, path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd =
+        open(ANCHORED(marker_path(state_dir, path)), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno == EEXIST;
     close(fd);
@@ -71,7 +73,8 @@ static bool set_marker(const char *state_dir)
 void incidents_plan_exit(const struct incidents *in)
 {
     char path[PATH_MAX];
-    (void)unlink(marker_path(in->state_dir, path)); /* an error of the disk becomes an incident */
+    /* An error of the disk becomes an incident. */
+    (void)unlink(ANCHORED(marker_path(in->state_dir, path)));
 }
 
 /* ---- saving ---- */

@@ -1,36 +1,79 @@
 #include "node/host/room.h"
 
-#include <errno.h>
 #include <linux/magic.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
-#include <sys/statvfs.h>
-#include <sys/vfs.h>
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "fs/store/overhead.h"
 #include "node/host/roster.h"
 #include "node/watch/watch_log.h"
 
 #define PERIOD_NS (35000 * NS_PER_MS) /* longer than the commit interval of Btrfs */
 
+static struct shares shares_of_host(const struct host *h)
+{
+    return (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
+}
+
+struct store_thread_bounds room_store_bounds(const struct host *h)
+{
+    const struct shares *shares = &h->room.shares;
+    const char *checkpoints = getenv("PAXFS_CHECKPOINTS"); /* for benchmarks and tests */
+    bool is_off = checkpoints && strcmp(checkpoints, "off") == 0;
+    return (struct store_thread_bounds){.commands = is_off ? CHECKPOINT_NEVER : shares->checkpoint,
+                                        .held_back = shares->held_back,
+                                        .commands_meanwhile = shares->log};
+}
+
+/* The reserve of a large disk can exceed the whole of a new limit. The log's segments keep their
+ * size, and the core and the history of change events keep their bounds until the next start. */
+static void divide_again(struct host *h)
+{
+    const struct shares before = h->room.shares;
+    struct shares *s = &h->room.shares;
+    *s = shares_of_host(h);
+    s->held = before.held;
+    s->ahead = before.ahead;
+    s->watch = before.watch;
+    shares_take_segment(s, before.segment);
+    if (h->wal_thread)
+        wal_thread_set_bound(h->wal_thread, s->log);
+    if (h->store_thread)
+        store_thread_set_bounds(h->store_thread, room_store_bounds(h));
+}
+
+static int measure(struct host *h)
+{
+    struct disk_space disk;
+    int rc = disk_space_at(h->state_dir, &disk);
+    if (rc < 0)
+        return rc;
+    h->room.total = disk.total;
+    h->room.available = disk.available;
+    h->room.has_quota_group = disk.has_quota_group;
+    h->room.is_delayed = disk.type == BTRFS_SUPER_MAGIC;
+    return 0;
+}
+
 bool room_measure(struct host *h)
 {
-    struct statvfs disk;
-    if (statvfs(h->state_dir, &disk) < 0)
+    const struct room before = h->room;
+    if (measure(h) < 0)
         return false;
-    h->room.total = (uint64_t)disk.f_blocks * disk.f_frsize;
-    h->room.available = (uint64_t)disk.f_bavail * disk.f_frsize;
+    if (h->room.total != before.total && (h->room.has_quota_group || before.has_quota_group))
+        divide_again(h);
     return true;
 }
 
 int room_open(struct host *h)
 {
-    struct statfs disk;
-    if (!room_measure(h) || statfs(h->state_dir, &disk) < 0)
-        return -errno;
-    h->room.is_delayed = disk.f_type == BTRFS_SUPER_MAGIC;
-    h->room.shares = (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
-    return 0;
+    int rc = measure(h);
+    if (rc == 0)
+        h->room.shares = shares_of_host(h);
+    return rc;
 }
 
 bool room_is_paused(const struct host *h)
@@ -97,6 +140,8 @@ uint64_t room_for_files(const struct host *h)
     if (!has_capacity(h))
         return 0;
     uint64_t usable = h->room.usable ? h->room.usable : h->room.available + own_bytes(h);
+    if (h->room.has_quota_group) /* the group may not count all of this host's files */
+        usable = MIN(usable, h->room.total);
     uint64_t bytes = shares_for_files(&h->room.shares, usable);
     bytes = capacity_of(h->store, bytes);
     if (h->membership.ahead == AHEAD_ON)

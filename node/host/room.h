@@ -6,8 +6,11 @@
 
 /* Measures the disk and divides it into shares. Call first. Returns 0 or -errno. */
 int room_open(struct host *h);
-/* Measures the disk again. Returns false if statvfs() failed. */
+/* Measures the disk again, and adapts the shares to a changed limit of a quota group. Returns false
+ * if the measurement failed. */
 bool room_measure(struct host *h);
+/* Returns the bounds of the store thread that the shares require. */
+struct store_thread_bounds room_store_bounds(const struct host *h);
 /* Call after each room_measure() of a running host. Where the free space is reported late, it belongs
  * to one of the recent sizes of this host's files. The capacity changes only if none of them
  * explains the measurement; otherwise it would swing with the growth of the store and the log. */

@@ -9,6 +9,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/in_place.h"
 #include "base/log.h"
 #include "fs/fuse/tables/inode_refs.h"
@@ -47,14 +48,14 @@ static const char *missed_path(const char *state_dir, char path[PATH_MAX])
 void notify_missed_forget(const char *state_dir)
 {
     char path[PATH_MAX];
-    (void)unlink(missed_path(state_dir, path));
+    (void)unlink(ANCHORED(missed_path(state_dir, path)));
 }
 
 struct fs_position notify_missed_end(const char *state_dir)
 {
     char path[PATH_MAX];
     struct record r;
-    int fd = open(missed_path(state_dir, path), O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(missed_path(state_dir, path)), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return (struct fs_position){0};
     off_t count = lseek(fd, 0, SEEK_END) / (off_t)sizeof r;
@@ -207,7 +208,8 @@ static FILE *open_to_append(const char *state_dir)
     char path[PATH_MAX];
     struct stat st;
     FILE *file = NULL;
-    int fd = open(missed_path(state_dir, path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(missed_path(state_dir, path)), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC,
+                  0600);
     if (fd < 0)
         return NULL;
     if (flock(fd, LOCK_EX) == 0 && fstat(fd, &st) == 0 &&
@@ -270,7 +272,7 @@ static bool is_finished(const struct notify_missed *m, const struct notify_queue
 bool notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved)
 {
     char path[PATH_MAX];
-    int fd = open(missed_path(m->state_dir, path), O_RDWR | O_CLOEXEC);
+    int fd = open(ANCHORED(missed_path(m->state_dir, path)), O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return errno != ENOENT;
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 && !queue_batch(m, q, fd) && is_finished(m, q, saved) &&

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/inotify/notify_events.h"
@@ -57,7 +58,7 @@ static const char *position_path(const char *state_dir, char path[PATH_MAX])
 void notify_thread_forget(const char *state_dir)
 {
     char path[PATH_MAX];
-    (void)unlink(position_path(state_dir, path));
+    (void)unlink(ANCHORED(position_path(state_dir, path)));
     notify_missed_forget(state_dir);
     notify_waiting_forget(state_dir);
 }
@@ -75,7 +76,7 @@ void notify_thread_on_install(struct host *h, struct store *previous)
 {
     char path[PATH_MAX];
     struct fs_position position;
-    int fd = open(position_path(h->state_dir, path), O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(position_path(h->state_dir, path)), O_RDONLY | O_CLOEXEC);
     if (fd < 0) /* the setting is off */
         return;
     if (read_position(fd, &position))
@@ -101,7 +102,8 @@ static struct fs_position first_position(struct run *r)
     const struct host *h = r->thread->host;
     char path[PATH_MAX];
     struct fs_position position = fs_position_after_slot(store_applied(h->store));
-    r->position_fd = open(position_path(h->state_dir, path), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    r->position_fd =
+        open(ANCHORED(position_path(h->state_dir, path)), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (read_position(r->position_fd, &r->saved) && fs_position_is_before(r->saved, position))
         position = r->saved;
     save_position(r, position);

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+
 #define CHANGES (REPLAY_MODIFY | REPLAY_ATTRIB | REPLAY_CLOSE)
 
 struct record {
@@ -40,7 +42,7 @@ void notify_waiting_save(struct notify_queue *q, const char *state_dir)
     char path[PATH_MAX], temporary[PATH_MAX];
     if (!q->has_unsaved)
         return;
-    int fd = open(waiting_path(state_dir, ".new", temporary),
+    int fd = open(ANCHORED(waiting_path(state_dir, ".new", temporary)),
                   O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
@@ -52,17 +54,17 @@ void notify_waiting_save(struct notify_queue *q, const char *state_dir)
     notify_queue_list_waiting(q, append, file);
     bool is_complete = !ferror(file);
     if (fclose(file) == 0 && is_complete &&
-        rename(temporary, waiting_path(state_dir, "", path)) == 0)
+        rename(ANCHORED(temporary), ANCHORED(waiting_path(state_dir, "", path))) == 0)
         notify_queue_on_saved(q);
     else
-        (void)unlink(temporary);
+        (void)unlink(ANCHORED(temporary));
 }
 
 void notify_waiting_load(struct notify_queue *q, const char *state_dir)
 {
     char path[PATH_MAX];
     struct record r;
-    FILE *file = fopen(waiting_path(state_dir, "", path), "re");
+    FILE *file = fopen(ANCHORED(waiting_path(state_dir, "", path)), "re");
     if (!file)
         return;
     q->position = NOTIFY_SAVED;
@@ -80,5 +82,5 @@ void notify_waiting_load(struct notify_queue *q, const char *state_dir)
 void notify_waiting_forget(const char *state_dir)
 {
     char path[PATH_MAX];
-    (void)unlink(waiting_path(state_dir, "", path));
+    (void)unlink(ANCHORED(waiting_path(state_dir, "", path)));
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -314,7 +315,7 @@ void quarantine_end(void *quarantine)
         log_event(LOG_WARN, "event=quarantine_file_stays error=\"%s\"", strerror(-rc));
     char aside[PATH_MAX];
     snprintf(aside, sizeof aside, "%s/%s.bad", h->state_dir, q->bad);
-    bool is_kept = access(aside, F_OK) == 0; /* there was room for it */
+    bool is_kept = access(ANCHORED(aside), F_OK) == 0; /* there was room for it */
     log_event(LOG_INFO, "event=quarantine_ended set_aside=\"%s\"", is_kept ? aside : "");
     h->is_quarantined = h->keeps_damaged = false;
 }

@@ -26,6 +26,7 @@
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
 #include "base/text/advice.h"
+#include "state/fitness.h"
 
 #define LEARNER_ABSENT_NS (30 * NS_PER_S)
 
@@ -582,14 +583,14 @@ void health_judge(const struct sources *s, struct health *health)
     remedy_report_second_cluster(h, health);
     remedy_report_other_cluster(h, health);
     if (h->room.is_short) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_HOST, "disk_short",
-                              "free space on that disk; the host then resumes automatically%s%s",
-                              h->mount.frontend ? ". Calls on its mount block until then" : "",
-                              h->config.is_light
-                                  ? ". If its metadata fills the disk, enlarge the disk, or delete "
-                                    "files on another host, then remove this member and add it again"
-                                  : "");
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "disk_short",
+            "free space on that disk%s; the host then resumes automatically%s%s",
+            fitness_other_remedy(h->room.has_quota_group),
+            h->mount.frontend ? ". Calls on its mount block until then" : "",
+            h->config.is_light ? ". If its metadata fills the disk, enlarge the disk, or delete "
+                                 "files on another host, then remove this member and add it again"
+                               : "");
         snprintf(r->text, sizeof r->text,
                  "the disk of %.100s has only %llu MiB free, so this host is suspended until "
                  "%llu MiB are free",

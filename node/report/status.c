@@ -571,7 +571,7 @@ static uint64_t bytes_held(const struct host *h, struct store_reader *reader, ui
 
 static void pack_space(struct buffer *b, const struct host *h)
 {
-    struct store_usage usage = {.disk_total = h->room.total, .disk_free = h->room.available};
+    struct store_usage usage = {0};
     struct store_reader *reader;
     char names[ROSTER_NAMES_SIZE];
     uint64_t held = 0;
@@ -588,8 +588,8 @@ static void pack_space(struct buffer *b, const struct host *h)
     pack_key_u64(b, "used", usage.space);
     pack_key_u64(b, "own_capacity", room_for_files(h));
     pack_key_bool(b, "disk_short", h->room.is_short);
-    pack_key_u64(b, "disk_total", usage.disk_total);
-    pack_key_u64(b, "disk_free", usage.disk_free);
+    pack_key_u64(b, "disk_total", h->room.total);
+    pack_key_u64(b, "disk_free", h->room.available);
     pack_key_u64(b, "bytes", usage.bytes);
     pack_key_u64(b, "inodes", usage.inodes);
     pack_key_u64(b, "orphans", usage.orphans);

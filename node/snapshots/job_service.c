@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/level.h"
 
@@ -66,7 +67,7 @@ static void check_pins(struct job_service *s, const struct host_pins *stored)
 static bool has_died(const struct host *h, const struct job *job)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_start = (off_t)job->token, .l_len = 1};
-    int fd = open(h->state_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(ANCHORED(h->state_dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return false;
     bool is_unlocked = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;

@@ -6,6 +6,7 @@
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
+#include "state/fitness.h"
 
 /* How long voters must be able to hold more, or less, until the capacity changes. Their reports are
  * not of one moment: a log file that is being made counts twice, or not at all. */
@@ -24,9 +25,9 @@ static void become_short(struct capacity *c)
     c->short_ns = clock_now_ns();
     log_event(LOG_ERROR,
               "event=disk_short free_bytes=%llu floor_bytes=%llu what_to_do=\"free space on the "
-              "disk of %s; until then this host is suspended and calls on its mount block\"",
+              "disk of %s%s; until then this host is suspended and calls on its mount block\"",
               (unsigned long long)h->room.available, (unsigned long long)h->room.shares.floor,
-              h->state_dir);
+              h->state_dir, fitness_other_remedy(h->room.has_quota_group));
     if (!h->driver)
         return;
     permit_update(c->permit);
@@ -102,6 +103,18 @@ static uint64_t smallest(struct host *h, bool *all)
     return least;
 }
 
+/* Returns true if a voter's whole disk is smaller than @capacity, as under a new limit. */
+static bool exceeds_a_disk(const struct host *h, uint64_t capacity)
+{
+    EACH_DATA_SEAT (h, i) {
+        uint64_t total = i == h->self ? h->room.total : h->peers[i].host.disk_total;
+        if (h->membership.members[i].role == MEMBER_VOTER && roster_is_up(h, i) && total > 0 &&
+            total < capacity)
+            return true;
+    }
+    return false;
+}
+
 /* @capacity is to become @least now. */
 static bool is_due(struct capacity *c, uint64_t capacity, uint64_t least, bool all)
 {
@@ -112,7 +125,7 @@ static bool is_due(struct capacity *c, uint64_t capacity, uint64_t least, bool a
     if (direction != c->direction || direction == 0)
         c->since_ns = now;
     c->direction = direction;
-    if (capacity == 0 && all)
+    if ((capacity == 0 && all) || (falls && exceeds_a_disk(c->host, capacity)))
         return true;
     return direction != 0 && now - c->since_ns >= (rises ? RISE_NS : FALL_NS);
 }

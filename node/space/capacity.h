@@ -15,7 +15,7 @@
  * Writes that are in progress when the disk fills up wait for space: the log before it starts a new
  * segment, the store after aborting its transaction, and a checkpoint before its file is renamed. A
  * write that may have partly reached the disk is never retried: if a log batch or a sync fails for
- * any reason, the daemon stops. */
+ * any reason, the daemon stops. Only a batch whose write a quota has refused waits too. */
 #ifndef NODE_SPACE_CAPACITY_H
 #define NODE_SPACE_CAPACITY_H
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/disk_space.h"
 #include "base/level.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -149,7 +150,7 @@ static void install(struct import *i)
     }
     i->import = NULL;
     if (rc < 0 && rc != -ESTALE)
-        thread_fail(r, "install the transferred store", rc, rc != -ENOSPC);
+        thread_fail(r, "install the transferred store", rc, !disk_space_ran_out(rc));
     else
         set_stage(r, rc == 0 ? STAGE_INSTALLED : STAGE_STALE);
 }
@@ -477,7 +478,7 @@ static void on_thread_failure(struct snapshot_receive *r, uint64_t now_ns)
         fall_back(r, now_ns);
         return;
     }
-    if (r->failure == -ENOSPC)
+    if (disk_space_ran_out(r->failure))
         r->needs_full = false; /* the difference may need less space */
     bool is_awaited = r->phase == SNAPSHOT_INSTALLING && !r->failure_is_final;
     char why[160];
@@ -487,7 +488,7 @@ static void on_thread_failure(struct snapshot_receive *r, uint64_t now_ns)
              : r->failure == -EPROTONOSUPPORT ? LEVEL_UNKNOWN
              : r->failure == -EMEDIUMTYPE     ? format_problem()
                                               : strerror(-r->failure));
-    r->has_no_room = r->failure == -ENOSPC;
+    r->has_no_room = disk_space_ran_out(r->failure);
     bool is_own = r->failure != -EBADMSG && r->failure != -ESTALE;
     fail(r, why, now_ns + (is_own ? SNAPSHOT_PAUSE_NS_OWN : SNAPSHOT_PAUSE_NS));
     if (r->failure_is_final || r->failure == -EPROTONOSUPPORT)

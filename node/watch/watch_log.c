@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/hash.h"
 #include "base/in_place.h"
 #include "base/log.h"
@@ -211,7 +212,7 @@ static void open_file(struct watch_log *log, const char *state_dir)
     char path[PATH_MAX];
     struct stat status;
     snprintf(path, sizeof path, "%s/watch-history", state_dir);
-    log->fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    log->fd = open(ANCHORED(path), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (log->fd < 0 || fstat(log->fd, &status) < 0)
         return;
     off_t limit = offset_of(log->block_count);

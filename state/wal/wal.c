@@ -6,7 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
+#include "base/disk_space.h"
 
 /* Small batches sync faster in prewritten space than in space that is only allocated (wal_bench).
  * For large batches, prewriting would write every byte twice. */
@@ -27,7 +29,7 @@ bool wal_is_born(const char *dir)
 {
     char path[WAL_PATH_SIZE + 32];
     snprintf(path, sizeof path, "%s/format", dir);
-    return access(path, F_OK) == 0 || errno != ENOENT;
+    return access(ANCHORED(path), F_OK) == 0 || errno != ENOENT;
 }
 
 int wal_open(const char *dir, struct wal **out, struct wal_recovered *recovered, char *error,
@@ -302,7 +304,7 @@ static int segment_begin(struct wal *w)
         rc = w->kept_count > 0 ? let_go(w, 1) : -EFBIG;
     if (rc == 0)
         rc = wal_prepare(w, w->segment_size); /* mostly there is one */
-    if (rc == -ENOSPC && w->kept_count > 0)
+    if (disk_space_ran_out(rc) && w->kept_count > 0)
         rc = let_go(w, 1);
     if (rc < 0)
         return rc;
@@ -346,7 +348,7 @@ static int append_pvalue(struct wal *w, const struct persist *record)
     ASSERT(p->slot > 0);
     ASSERT(p->command->size <= COMMAND_SIZE_MAX);
     uint64_t size = BATCH_RECORD_SIZE + p->command->size;
-    if (size > w->records.room - w->records.size) {
+    if (w->is_refused || size > w->records.room - w->records.size) {
         int rc = wal_sync(w);
         if (rc < 0)
             return rc;
@@ -433,8 +435,8 @@ static int batch_write(struct wal *w)
     int rc = reserve_place(s);
     if (rc == 0)
         rc = w->io.write(w->io.context, s->file, w->batch, size, s->end);
-    if (rc == 0)
-        rc = w->io.sync(w->io.context, s->file);
+    if (rc == 0 && (rc = w->io.sync(w->io.context, s->file)) == -EDQUOT)
+        rc = -EIO;
     if (w->window_segment == s)
         w->window_segment = NULL; /* it may hold what was there before */
     if (rc < 0)
@@ -460,12 +462,17 @@ int wal_sync(struct wal *w)
     if (!w->dirty)
         return 0;
     int rc = find_place(w);
-    if (rc == -ENOSPC)
+    if (disk_space_ran_out(rc))
         return rc;
     /* Final: after a failed fdatasync the kernel may have dropped the pages, and a second one that
      * succeeds proves nothing. */
     if (rc == 0)
         rc = batch_write(w);
+    /* A full Btrfs quota group refuses even an overwrite. The batch takes no further record, so it
+     * keeps its size and its place, and the next attempt overwrites any part that was written. */
+    w->is_refused = rc == -EDQUOT;
+    if (w->is_refused)
+        return rc;
     w->failure = rc == -ENOSPC ? -EIO : rc;
     if (w->failure)
         return w->failure;

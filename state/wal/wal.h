@@ -63,9 +63,9 @@ int wal_append(struct wal *w, const struct persist *record);
 /* Bytes waiting in the batch; 0: nothing was appended since the last sync. */
 uint64_t wal_batched(const struct wal *w);
 /* Write the batch and fdatasync. 0; -ENOSPC: there is no room to begin another segment: nothing was
- * written, nothing is lost, and the same may be tried again later; any other -errno: the disk
- * failed: stop the node, never try again. A disk that gets full while a batch is written is -EIO.
- */
+ * written, nothing is lost, and the same may be tried again later; -EDQUOT: a quota has refused
+ * the segment or the batch, and the same applies; any other -errno: the disk failed: stop the node,
+ * never try again. A disk that gets full while a batch is written is -EIO. */
 int wal_sync(struct wal *w);
 
 /* The last value the log holds for each slot first..last, ascending, decided or not (the caller

@@ -76,6 +76,7 @@ struct wal {
     uint32_t record_count;
     uint64_t slot_min, slot_max;
     bool dirty;
+    bool is_refused; /* a quota has refused the batch */
 
     /* The bytes read last: of one segment, from an offset on. */
     uint8_t *window;

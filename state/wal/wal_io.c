@@ -8,9 +8,10 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
+#include "base/disk_space.h"
 #include "base/fault.h"
 #include "base/in_place.h"
 #include "base/libc.h"
@@ -21,7 +22,7 @@
 
 static int sync_path(const char *path, int flags)
 {
-    int fd = open(path, flags | O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), flags | O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     int rc = fsync(fd) < 0 ? -errno : 0;
@@ -38,7 +39,7 @@ static int disk_sync_directory(void *context, const char *path)
 
 static int disk_make_directory(void *context, const char *path)
 {
-    if (mkdir(path, 0700) < 0 && errno != EEXIST)
+    if (mkdir(ANCHORED(path), 0700) < 0 && errno != EEXIST)
         return -errno;
     char parent[4096];
     int size = snprintf(parent, sizeof parent, "%s/..", path);
@@ -51,7 +52,7 @@ static int disk_list(void *context, const char *path,
                      void (*each)(void *argument, const char *name), void *argument)
 {
     (void)context;
-    DIR *directory = opendir(path);
+    DIR *directory = opendir(ANCHORED(path));
     if (!directory)
         return -errno;
     errno = 0;
@@ -68,7 +69,7 @@ static int disk_list(void *context, const char *path,
 static int64_t disk_read_file(void *context, const char *path, char *bytes, size_t room)
 {
     (void)context;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     ssize_t got = read(fd, bytes, room);
@@ -80,7 +81,7 @@ static int64_t disk_read_file(void *context, const char *path, char *bytes, size
 static int disk_write_file(void *context, const char *path, const char *bytes, size_t size)
 {
     (void)context;
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     ssize_t put = write(fd, bytes, size);
@@ -95,7 +96,7 @@ static int disk_rename(void *context, const char *from, const char *to)
 {
     (void)context;
     int rc = FAULT_STEP("rename", to);
-    if (rc == 0 && rename(from, to) < 0)
+    if (rc == 0 && rename(ANCHORED(from), ANCHORED(to)) < 0)
         rc = -errno;
     return rc;
 }
@@ -104,7 +105,7 @@ static int disk_remove(void *context, const char *path)
 {
     (void)context;
     int rc = FAULT_STEP("remove", path);
-    if (rc == 0 && unlink(path) < 0)
+    if (rc == 0 && unlink(ANCHORED(path)) < 0)
         rc = -errno;
     return rc;
 }
@@ -112,9 +113,9 @@ static int disk_remove(void *context, const char *path)
 /* tmpfs, among others, refuses O_DIRECT. */
 static int open_direct(const char *path, int flags)
 {
-    int fd = open(path, flags | O_DIRECT | O_RDWR | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), flags | O_DIRECT | O_RDWR | O_CLOEXEC, 0600);
     if (fd < 0 && errno == EINVAL)
-        fd = open(path, flags | O_RDWR | O_CLOEXEC, 0600);
+        fd = open(ANCHORED(path), flags | O_RDWR | O_CLOEXEC, 0600);
     return fd < 0 ? -errno : fd;
 }
 
@@ -139,8 +140,8 @@ static int disk_open(void *context, const char *path)
  * else on that disk has any: not the own checkpoint, for which some stays besides. */
 static bool has_room(int fd, uint64_t size)
 {
-    struct statvfs disk;
-    return fstatvfs(fd, &disk) < 0 || disk.f_bavail * disk.f_frsize >= size + ROOM_LEFT;
+    struct disk_space space;
+    return disk_space_of(fd, &space) < 0 || space.available >= size + ROOM_LEFT;
 }
 
 /* ext3, NFS and ecryptfs cannot set space aside. The log writes all of the file before it relies on
@@ -169,7 +170,7 @@ static int disk_create(void *context, const char *path, uint64_t size)
         rc = -errno;
     if (rc < 0) {
         close(fd);
-        unlink(path);
+        unlink(ANCHORED(path));
         return rc;
     }
     return fd;

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
+#include "base/disk_space.h"
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -193,7 +194,7 @@ static int append(const struct wal_mirror_restore *from, struct wal *wal, const 
     int rc = wal_append(wal, &(struct persist){.kind = PERSIST_DECIDED, .slot = e->decided});
     if (rc < 0)
         return rc;
-    while ((rc = wal_append(wal, &record)) == -ENOSPC)
+    while (disk_space_ran_out(rc = wal_append(wal, &record)))
         from->wait_for_space();
     return rc;
 }
@@ -245,7 +246,7 @@ int wal_mirror_restore(const struct wal_mirror_restore *from, struct wal *wal,
     if (count <= 0)
         return count;
     int rc;
-    while ((rc = wal_sync(wal)) == -ENOSPC)
+    while (disk_space_ran_out(rc = wal_sync(wal)))
         from->wait_for_space();
     return rc < 0 ? rc : count;
 }

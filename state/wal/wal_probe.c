@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/clock.h"
 #include "base/disk.h"
 #include "state/wal/wal_internal.h"
@@ -131,7 +132,7 @@ int wal_probe_open(const char *state_dir, struct wal_probe **out)
     snprintf(p->config, sizeof p->config, "%s/config", state_dir);
     pthread_mutex_init(&p->lock, NULL);
     pthread_cond_init(&p->changed, NULL);
-    p->directory = open(p->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    p->directory = open(ANCHORED(p->path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int error = p->directory < 0 ? errno : pthread_create(&thread, NULL, run, p);
     if (error) {
         release(p);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/disk_space.h"
 #include "base/log.h"
 
 enum { READ_SLOTS = 256 };
@@ -186,7 +187,7 @@ static int read_segments_of(struct wal *w, uint64_t slot)
         log_event(LOG_WARN, "event=old_segment_corrupt segment=%u through=%llu", s->id,
                   (unsigned long long)through);
         rc = wal_collect(w, through);
-        return rc == -ENOSPC ? 0 : rc; /* the slots are gone nevertheless */
+        return disk_space_ran_out(rc) ? 0 : rc; /* the slots are gone nevertheless */
     }
     return 0;
 }

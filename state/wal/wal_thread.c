@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/wait.h"
@@ -42,7 +43,7 @@ struct tasks {
 
 struct wal_thread {
     struct wal_thread_callbacks callbacks;
-    struct wal_bound bound;
+    struct wal_bound bound; /* under lock */
     pthread_t thread;
 
     struct tasks pending; /* the loop's: since its last commit */
@@ -171,9 +172,11 @@ static bool wait_for_room(struct wal_thread *l)
 static int sync_with_room(struct wal_thread *l)
 {
     int rc = wal_sync(l->wal);
-    if (rc == -ENOSPC)
-        log_event(LOG_ERROR, "event=log_waits why=\"no disk space for the next log segment\"");
-    while (rc == -ENOSPC && wait_for_room(l))
+    if (disk_space_ran_out(rc))
+        log_event(LOG_ERROR, "event=log_waits why=\"%s\"",
+                  rc == -EDQUOT ? "the quota of the disk is full"
+                                : "no disk space for the next log segment");
+    while (disk_space_ran_out(rc) && wait_for_room(l))
         rc = wal_sync(l->wal);
     return rc;
 }
@@ -197,7 +200,7 @@ static void flush(struct wal_thread *l)
     tell_durable(l);
     (void)wal_prewrite(l->wal);
     /* While there is still a place to note which one is free. */
-    if (wal_prepare(l->wal, bytes + PREPARE_BYTES) == -ENOSPC)
+    if (disk_space_ran_out(wal_prepare(l->wal, bytes + PREPARE_BYTES)))
         (void)wal_recycle(l->wal, l->checkpointed); /* a log that fails says so again */
 }
 
@@ -208,6 +211,8 @@ static void do_record(struct wal_thread *l, const struct persist *record)
     if (wal_batched(l->wal) + record_bytes(record) > FLUSH_BYTES)
         flush(l);
     int rc = l->failure ? l->failure : wal_append(l->wal, record);
+    while (rc == -EDQUOT && wait_for_room(l)) /* a batch was refused outside flush() */
+        rc = wal_append(l->wal, record);
     if (rc < 0) {
         fail(l, rc, "append");
         return;
@@ -252,7 +257,7 @@ static void do_collect(struct wal_thread *l, uint64_t slot)
     if (l->failure)
         return;
     int rc = wal_collect(l->wal, slot);
-    if (rc < 0 && rc != -ENOSPC) /* it is asked for again */
+    if (rc < 0 && !disk_space_ran_out(rc)) /* it is asked for again */
         fail(l, rc, "collect");
 }
 
@@ -264,9 +269,12 @@ static void drop_excess(struct wal_thread *l)
         flush(l);
     if (l->failure)
         return;
-    int rc = wal_bound(l->wal, &l->bound, l->checkpointed, l->kept);
+    pthread_mutex_lock(&l->lock);
+    const struct wal_bound bound = l->bound;
+    pthread_mutex_unlock(&l->lock);
+    int rc = wal_bound(l->wal, &bound, l->checkpointed, l->kept);
     l->has_excess = rc > 0;
-    if (rc < 0 && rc != -ENOSPC)
+    if (rc < 0 && !disk_space_ran_out(rc))
         fail(l, rc, "collect");
 }
 
@@ -353,6 +361,13 @@ int wal_thread_start(struct wal *w, const struct wal_thread_callbacks *callbacks
 {
     struct wal_bound bound = {.bytes = LOG_BYTES_MAX, .slots = LOG_SLOTS_MAX};
     return wal_thread_start_with(w, &bound, callbacks, out);
+}
+
+void wal_thread_set_bound(struct wal_thread *l, uint64_t bytes)
+{
+    pthread_mutex_lock(&l->lock);
+    l->bound.bytes = bytes;
+    pthread_mutex_unlock(&l->lock);
 }
 
 int wal_thread_start_with(struct wal *w, const struct wal_bound *bound,

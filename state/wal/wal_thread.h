@@ -31,6 +31,8 @@ int wal_thread_start(struct wal *w, const struct wal_thread_callbacks *callbacks
 /* As wal_thread_start(), with another bound than LOG_BYTES_MAX and LOG_SLOTS_MAX. */
 int wal_thread_start_with(struct wal *w, const struct wal_bound *bound,
                           const struct wal_thread_callbacks *callbacks, struct wal_thread **out);
+/* Changes the bound's bytes, from the next checkpoint on. Any thread. */
+void wal_thread_set_bound(struct wal_thread *l, uint64_t bytes);
 /* Any one thread (the loop). A reference to the command is taken. Never blocks; bounded by what the
  * core keeps in memory. */
 void wal_thread_append(struct wal_thread *l, const struct persist *record);

@@ -7,12 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <utlist.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
+#include "base/disk_space.h"
 #include "base/in_place.h"
 #include "base/scoped_lock.h"
 #include "fs/store/records/chunk_checksum.h"
@@ -44,10 +45,10 @@ static int open_unlinked(const char *dir)
 {
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/chunk-cache", dir);
-    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = open(ANCHORED(path), O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    (void)unlink(path);
+    (void)unlink(ANCHORED(path));
     in_place_grow_exactly(fd);
     return fd;
 }
@@ -237,11 +238,12 @@ static void set_capacity(struct chunk_cache *c, uint64_t capacity)
 void chunk_cache_fit(struct chunk_cache *c, uint64_t reserve)
 {
     struct stat file;
-    struct statvfs disk;
-    uint64_t uncounted = in_place_uncounted(c->fd); /* disk_has_room() would commit at each call */
-    if (fstat(c->fd, &file) < 0 || fstatvfs(c->fd, &disk) < 0)
+    struct disk_space disk;
+    uint64_t uncounted =
+        disk_space_uncounted(c->fd); /* disk_has_room() would commit at each call */
+    if (fstat(c->fd, &file) < 0 || disk_space_of(c->fd, &disk) < 0)
         return;
-    uint64_t room = (uint64_t)file.st_blocks * 512 + (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t room = (uint64_t)file.st_blocks * 512 + disk.available;
     room = room > uncounted ? room - uncounted : 0;
     uint64_t fitting = room > reserve ? (room - reserve) / CHUNK_SIZE : 0;
     set_capacity(c, fitting < c->cell_count ? fitting : c->cell_count);

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/fault.h"
 #include "base/in_place.h"
 #include "fs/store/checkpoint.h"
@@ -174,7 +175,7 @@ static int sync_pages(const struct patch *p)
         rc = FAULT_STEP("sync", "data.mdb");
     if (rc == 0)
         rc = store_errno(mdb_env_sync(p->s->env, 1));
-    return rc == -ENOSPC ? -EIO : rc;
+    return disk_space_ran_out(rc) ? -EIO : rc;
 }
 
 /* Any failure of the sync or of the rename is final, as for every checkpoint. */
@@ -190,7 +191,7 @@ static int make_durable(struct patch *p)
     if (rc == 0)
         rc = checkpoint_replace(p->s, &c);
     checkpoint_free(&c);
-    p->is_final = rc && rc != -ENOSPC;
+    p->is_final = rc && !disk_space_ran_out(rc);
     return rc;
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/disk.h"
 #include "base/in_place.h"
@@ -148,7 +149,7 @@ static int recover(struct spool *p, const struct diff_edges *edges)
 
 static int open_file(struct spool *p, const struct diff_edges *edges)
 {
-    p->fd = open(p->path, O_RDWR | O_APPEND | O_CLOEXEC);
+    p->fd = open(ANCHORED(p->path), O_RDWR | O_APPEND | O_CLOEXEC);
     if (p->fd >= 0)
         return recover(p, edges);
     int rc = errno == ENOENT ? disk_create(p->path, &p->fd) : -errno;
@@ -187,7 +188,7 @@ void spool_close(struct spool *p)
 void spool_delete(const char *state_dir)
 {
     char path[PATH_MAX];
-    if (make_path(path, state_dir) == 0 && access(path, F_OK) == 0)
+    if (make_path(path, state_dir) == 0 && access(ANCHORED(path), F_OK) == 0)
         (void)disk_remove(path); /* a remaining file only takes space */
 }
 

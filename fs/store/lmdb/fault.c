@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/disk.h"
 
 static const char note_name[] = "fault", forgiven_name[] = "fault.forgiven";
@@ -70,7 +71,7 @@ static void on_signal(int number)
 
 int fault_watch(const char *state_dir)
 {
-    int size = snprintf(note_path, sizeof note_path, "%s/%s", state_dir, note_name);
+    int size = snprintf(note_path, sizeof note_path, "%s/%s", ANCHORED(state_dir), note_name);
     if (size < 0 || (size_t)size >= sizeof note_path) {
         note_path[0] = '\0';
         return -ENAMETOOLONG;
@@ -106,14 +107,14 @@ void fault_forget(const char *state_dir)
     char path[PATH_MAX], forgiven[PATH_MAX];
     if (!find_notes(state_dir, path, forgiven))
         return;
-    (void)unlink(forgiven);
-    (void)unlink(path);
+    (void)unlink(ANCHORED(forgiven));
+    (void)unlink(ANCHORED(path));
     (void)disk_sync_dir(state_dir); /* where one comes back, the state is fetched once more */
 }
 
 bool fault_forgive(const char *state_dir)
 {
     char path[PATH_MAX], forgiven[PATH_MAX];
-    return find_notes(state_dir, path, forgiven) && access(forgiven, F_OK) != 0 &&
-           rename(path, forgiven) == 0 && disk_sync_dir(state_dir) == 0;
+    return find_notes(state_dir, path, forgiven) && access(ANCHORED(forgiven), F_OK) != 0 &&
+           rename(ANCHORED(path), ANCHORED(forgiven)) == 0 && disk_sync_dir(state_dir) == 0;
 }

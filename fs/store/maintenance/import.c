@@ -7,7 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
+#include "base/disk_space.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
@@ -150,7 +152,7 @@ int store_import_find_room(struct store_import *i, uint64_t size)
 {
     uint64_t bytes = i->room_left + size;
     int rc = disk_has_room(i->s->state_dir, bytes);
-    if (rc != -ENOSPC || !i->s->is_placeholder)
+    if (!disk_space_ran_out(rc) || !i->s->is_placeholder)
         return rc;
     rc = placeholder_remove_damaged(i->s, 0);
     return rc ? rc : disk_has_room(i->s->state_dir, bytes);
@@ -233,7 +235,7 @@ static int write_with_usual_pages(const struct store_import *i, const char *dir,
 static int replace_file(struct store_import *i, const char *path)
 {
     close(i->fd);
-    i->fd = open(path, O_RDWR | O_CLOEXEC);
+    i->fd = open(ANCHORED(path), O_RDWR | O_CLOEXEC);
     return i->fd < 0 ? -errno : disk_rename(path, i->path);
 }
 
@@ -251,7 +253,7 @@ static int shrink_pages(struct store_import *i)
     rc = write_with_usual_pages(i, dir, path);
     if (rc == 0)
         rc = replace_file(i, path);
-    else if (rc == -ENOSPC || rc == -ENOMEM)
+    else if (disk_space_ran_out(rc) || rc == -ENOMEM)
         rc = 0;
     (void)disk_remove_env(dir); /* else the next import does it, or a restart */
     return rc;
@@ -444,7 +446,7 @@ int store_import_install(struct store *s, struct store_import *i,
         return -ESTALE;
     }
     int rc = checkpoint_replace(s, &i->checkpoint);
-    if (rc == -ENOSPC) {
+    if (disk_space_ran_out(rc)) {
         import_free(i, false);
         atomic_store(&s->checkpointing, false);
         return rc;
@@ -544,7 +546,7 @@ int store_import_exchange(struct store_import *i, bool *is_final)
     if (atomic_load(&s->is_refused) || !is_equal(s, i->next))
         return -EBADMSG;
     int rc = checkpoint_replace(s, &i->checkpoint);
-    if (rc == -ENOSPC)
+    if (disk_space_ran_out(rc))
         return rc;
     if (rc) { /* a restart may find either of the two */
         *is_final = true;

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/cursor.h"
 #include "base/disk.h"
 #include "fs/store/environment.h"
@@ -48,7 +49,7 @@ static int format_file(const struct store *s)
     int rc = environment_path(path, s, "data.mdb", NULL);
     if (rc)
         return rc;
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int fd = open(ANCHORED(path), O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     rc = format_write_empty(fd, FORMAT_PAGE_SIZE);

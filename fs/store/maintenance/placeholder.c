@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/anchor.h"
 #include "base/assert.h"
 #include "base/fault.h"
 #include "fs/store/checkpoint.h"
@@ -64,14 +65,14 @@ static uint64_t bytes_on_disk(const struct store *s, const char *name)
 {
     char path[PATH_MAX];
     struct stat file;
-    if (environment_path(path, s, name, "data.mdb") || stat(path, &file))
+    if (environment_path(path, s, name, "data.mdb") || stat(ANCHORED(path), &file))
         return 0;
     return (uint64_t)file.st_blocks * 512;
 }
 
 int placeholder_remove_damaged(const struct store *s, uint64_t bytes_min)
 {
-    DIR *dir = opendir(s->state_dir);
+    DIR *dir = opendir(ANCHORED(s->state_dir));
     if (!dir)
         return -errno;
     int rc = 0;
@@ -102,7 +103,7 @@ static int set_aside(const struct store *s, const char *bad)
     if (rc)
         return rc;
     rc = FAULT_STEP("rename", to);
-    if (rc == 0 && rename(from, to))
+    if (rc == 0 && rename(ANCHORED(from), ANCHORED(to)))
         rc = -errno;
     if (rc)
         return rc;

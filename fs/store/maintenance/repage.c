@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/anchor.h"
 #include "base/disk.h"
 #include "base/in_place.h"
 #include "base/limits.h"
@@ -32,7 +33,7 @@ static int open_file(const char *path, unsigned flags, uint64_t map_size, MDB_en
         rc = mdb_env_set_mapsize(*env, map_size);
     if (rc == 0)
         rc = mdb_env_set_maxdbs(*env, (int)DB_COUNT + LOCAL_COUNT);
-    return rc ? rc : mdb_env_open(*env, path, flags | MDB_NOSUBDIR | MDB_NOLOCK, 0600);
+    return rc ? rc : mdb_env_open(*env, ANCHORED(path), flags | MDB_NOSUBDIR | MDB_NOLOCK, 0600);
 }
 
 static int commit_batch(struct copy *c)
@@ -91,7 +92,7 @@ static int copy_databases(struct copy *c)
 int repage(const char *from, const char *to, uint64_t room_left)
 {
     struct stat status;
-    if (stat(from, &status) < 0)
+    if (stat(ANCHORED(from), &status) < 0)
         return -errno;
     uint64_t size = (uint64_t)status.st_size;
     struct copy c = {.path = to, .room_left = room_left};

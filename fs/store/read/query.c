@@ -1,10 +1,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/disk_space.h"
 #include "fs/store/acl.h"
 #include "fs/store/chunk.h"
 #include "fs/store/digest.h"
@@ -492,15 +492,15 @@ int store_usage(struct store_reader *r, struct store_usage *usage)
     int rc = get_meta(r, &meta);
     if (rc)
         return rc;
-    struct statvfs disk;
-    if (statvfs(r->s->state_dir, &disk))
-        return -errno;
+    struct disk_space disk = {0};
+    if (meta.capacity == 0 && (rc = disk_space_at(r->s->state_dir, &disk)) < 0)
+        return rc;
     *usage = (struct store_usage){
         .next_ino = meta.next_ino,
         .inodes = meta.inodes,
         .bytes = meta.bytes,
-        .disk_total = (uint64_t)disk.f_blocks * disk.f_frsize,
-        .disk_free = (uint64_t)disk.f_bavail * disk.f_frsize,
+        .disk_total = disk.total,
+        .disk_free = disk.available,
         .orphans = meta.orphans,
         .space = meta.space,
         .capacity = meta.capacity,
