@@ -479,6 +479,15 @@ static int make(const struct arguments *a, const struct config *former, struct c
     bool moves = rc == 0 && is_begun_elsewhere(a, former, c);
     *goes_on = moves || (rc == 0 && is_begun(a, former, c));
     struct endpoint e = settle_endpoint(a, former, c);
+    bool is_other = a->cluster && former->member_count > 0 && strcmp(former->name, c->name) != 0 &&
+                    daemon_probe(a->state) == 0;
+    if (rc == 0 && is_other) {
+        complain("init: this host is already member %s of a cluster, not %s, and its daemon is "
+                 "running; nothing was changed. Run this command on the host that is to become %s, "
+                 "or correct --name. See %s",
+                 former->name, c->name, c->name, COMMAND("status"));
+        return -EEXIST;
+    }
     if (rc == 0 && !former->has_joined &&
         !host_can_listen("init", a->starts ? NULL : a->state, e.local))
         return -EADDRNOTAVAIL;

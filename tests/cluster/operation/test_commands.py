@@ -133,6 +133,13 @@ def a_key_file_may_contain_white_space(c):
 
 
 @test(shared=True)
+def init_on_a_member_of_another_name_says_which_member_it_is(c):
+    members = "a=127.0.0.5:%d,b=127.0.0.6:%d" % (c.port, c.port)
+    printed = run(PAXFS, "init", "--state", c.state(1), "--name", "b", "--cluster", members, expect=1).output
+    check("already member n1" in printed and "move it away" not in printed, printed)
+
+
+@test(shared=True)
 def init_refuses_a_port_that_is_in_use(c):
     state = os.path.join(c.dir, "second")
     printed = run(PAXFS, "init", "--state", state, "--listen", "127.0.0.1:%d" % c.port, expect=1).output
