@@ -100,11 +100,20 @@ def after_a_purge_the_installer_fails_and_its_advice_works(package):
 
 
 @test(needs=package, limit=1800)
-def a_member_that_version_1_0_0_has_purged_fails_the_installer(package):
-    with cluster(2, package, "archive/install") as (first, _):
-        unpack(first, released_archive(), "released")
-        first.run("released/install && paxfs-uninstall --purge", timeout=120)
-        warns(first, "archive/install", advice="--update-fstab")
+def a_sole_host_that_version_1_0_0_has_purged_fails_the_installer_until_it_is_given_up(package):
+    with cluster(1, package, "archive/install") as (machine,):
+        unpack(machine, released_archive(), "released")
+        machine.run("released/install && paxfs-uninstall --purge", timeout=120)
+        warns(machine, "archive/install", advice="--update-fstab")
+        warns(machine, "archive/install", advice="delete /var/lib/paxfs/condition-before")
+        succeeds(machine, "rm /var/lib/paxfs/condition-before && archive/install")
+
+
+@test(needs=package, limit=900)
+def a_purged_member_fails_the_installer_only_if_it_was_running(package):
+    with cluster(2, package, "archive/install") as (first, second):
+        warns(first, "paxfs-uninstall --purge && archive/install", advice="--update-fstab")
+        succeeds(second, "paxfs stop && paxfs-uninstall --purge && archive/install")
 
 
 @test(needs=package, limit=900)
@@ -130,3 +139,47 @@ def daemons_that_are_not_in_fstab_return_after_a_removal(package):
                     ">/etc/systemd/system/paxfsd.service.d/state.conf && systemctl daemon-reload && systemctl start paxfsd")
         machine.run("paxfs init --state /srv/b --listen 10.0.0.1:7610 && paxfs mount /srv/b /srv/shared")
         succeeds(machine, "paxfs-uninstall && archive/install && paxfs status --state /srv/a && paxfs status --state /srv/b")
+
+
+@test(needs=package, limit=900)
+def a_mount_that_is_not_in_fstab_returns_with_its_options_or_fails_the_installer(package):
+    is_mounted = "findmnt -t fuse.paxfs -O noexec '/srv/a 1'"
+    with network(1, package) as (machine,):
+        unpack(machine, archive_path())
+        machine.run("dpkg -i paxfs.deb && paxfs init --state '/srv/st ate' && "
+                    "paxfs mount '/srv/st ate' '/srv/a 1' -o noexec && paxfs status --state '/srv/st ate' --wait 50")
+        # Like that of version 1.0.0, this script of the package does not record how the host works.
+        machine.run("sed -i 's/condition-before/unread/' /var/lib/dpkg/info/paxfs.prerm")
+        succeeds(machine, "archive/install --replace-package && " + is_mounted)
+
+        machine.run("paxfs-uninstall && { chattr -i '/srv/a 1'; rm -r '/srv/a 1'; }")
+        for _ in range(2):
+            warns(machine, "archive/install", advice="paxfs mount '/srv/st ate' '/srv/a 1' --keep-options")
+        succeeds(machine, "mkdir '/srv/a 1' && archive/install && " + is_mounted)
+        succeeds(machine, "paxfs umount '/srv/a 1' && paxfs-uninstall && archive/install && ! " + is_mounted)
+
+
+@test(needs=package, limit=900)
+def a_state_directory_elsewhere_is_reported_after_a_purge(package):
+    with network(1, package) as (machine,):
+        unpack(machine, archive_path())
+        machine.run("dpkg -i paxfs.deb && paxfs init --state /srv/a && paxfs mount /srv/a /srv/shared --update-fstab && "
+                    "paxfs status --state /srv/a --wait 50 && dpkg --purge paxfs")
+        warns(machine, "archive/install", advice="paxfs mount /srv/a DIR --update-fstab")
+
+
+@test(needs=package, limit=900)
+def a_read_only_state_directory_does_not_fail_the_removal_of_the_package(package):
+    with cluster(1, package, "dpkg -i paxfs.deb") as (machine,):
+        machine.run("mount -o bind,ro /var/lib/paxfs /var/lib/paxfs")
+        printed = machine.run("dpkg --purge paxfs && ! pgrep -x paxfsd").output
+        check("cannot write to /var/lib/paxfs" in printed, printed)
+
+
+@test(needs=package, limit=1800)
+def a_mount_that_is_not_in_fstab_returns_after_the_removal_of_version_1_0_0(package):
+    with network(1, package) as (machine,):
+        unpack(machine, archive_path())
+        unpack(machine, released_archive(), "released")
+        machine.run("released/install && paxfs init && paxfs mount /srv/shared && echo kept >/srv/shared/file")
+        succeeds(machine, "paxfs-uninstall && archive/install && grep kept /srv/shared/file")
