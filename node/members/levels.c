@@ -11,11 +11,12 @@
 #include "base/text/advice.h"
 #include "fs/store/store.h"
 #include "node/host/operator.h"
+#include "node/host/room.h"
 #include "node/host/roster.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)
-#define RESUBMIT_NS (200 * NS_PER_MS) /* retry interval; the session may not be open yet */
+#define RESUBMIT_NS (200 * NS_PER_MS) /* retry interval; a host may still have claims */
 #define NO_RESPONSE "not all members responded"
 
 uint32_t levels_now(const struct host *h)
@@ -91,11 +92,15 @@ static bool has_valid_promise(const struct levels *l, uint32_t seat)
     return rc == 0 && life == made.life;
 }
 
-/* Returns the index of the first member without a valid promise, or MEMBERS_MAX. */
+/* Returns the index of a member without a valid promise, or MEMBERS_MAX. This host comes first: if
+ * it is paused or behind, it does not see the promises and the sessions of the others. */
 static uint32_t find_unready(const struct levels *l)
 {
-    EACH_SEAT (l->host, i)
-        if (!has_valid_promise(l, i))
+    const struct host *h = l->host;
+    if (room_is_paused(h) || !has_valid_promise(l, h->self))
+        return h->self;
+    EACH_SEAT (h, i)
+        if (i != h->self && !has_valid_promise(l, i))
             return i;
     return MEMBERS_MAX;
 }

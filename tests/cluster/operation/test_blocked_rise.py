@@ -2,7 +2,7 @@
 import contextlib, os, time
 from concurrent.futures import ThreadPoolExecutor
 
-import harness
+import harness, light_member
 from files import MIB
 from harness import check, run, test, wait_until
 from releases import LAST, LAST_OF_14, LEVEL, finish, level, released_programs
@@ -115,7 +115,8 @@ def a_full_disk_delays_only_the_rise(c: harness.Cluster) -> None:
     run("fallocate", "--length", c.disk_usage(BLOCKED).free - MIB, filler)
     run("dd", "if=/dev/zero", "of=" + filler + "2", "bs=1k", expect=1)
     wait_until(lambda: "disk_short" in str(c.status(1)["reasons"]), 20, "n1 knows of the full disk")
-    check_says(refusals_beside_a_writer(c, 2, 1)[0], "the disk of n3 is full", "free space")
+    for refusal in refusals_beside_a_writer(c, 2, 1, BLOCKED):
+        check_says(refusal, "the disk of n3 is full", "free space")
     os.unlink(filler)
     finish_again(c, LEVEL + 1)
 
@@ -127,6 +128,17 @@ def a_frozen_disk_delays_only_the_rise(c: harness.Cluster) -> None:
     check_says(refusals_beside_a_writer(c, 2, 1)[0], "n3 has not written", "that the disk responds")
     c.thaw_disk(BLOCKED)
     finish_again(c, LEVEL + 1)
+
+
+@test(up=False, limit=180)
+def a_light_member_finishes_the_upgrade_beside_a_claim(c: harness.Cluster) -> None:
+    up_and_upgraded(c)
+    c.claim(2, "own")
+    light_member.join(c)
+    c.start(light_member.LIGHT, env=dict(c.environment(), PAXFS_UNFINISHED="1"))
+    await_connections(c)
+    wait_until(lambda: "is finished" in finish(c, light_member.LIGHT, expect=None), 30, "the rise")
+    await_level(c, LEVEL + 1)
 
 
 @test(up=False, limit=240)
