@@ -126,7 +126,7 @@ static int leave_bind_mount(struct place *p)
 {
     struct mountinfo bind, whole;
     char path[PATH_MAX];
-    if (!locate_mount(p->path, &bind)) { /* another filesystem is mounted inside */
+    if (!locate_mount(p->path, &bind) || bind.is_whole) { /* something else is mounted inside */
         p->mount_size = 0;
         return 0;
     }
@@ -137,33 +137,51 @@ static int leave_bind_mount(struct place *p)
                      bind.dir);
         return -1;
     }
-    const char *root = bind.is_whole ? "" : bind.root, *inside = p->path + strlen(bind.dir);
-    if (snprintf(path, sizeof path, "%s%s%s", whole.dir, root, inside) >= PATH_MAX) {
+    /* The kernel appends this if the name was missing at a lookup, although it may be back. */
+    char *mark = strstr(bind.root, "//deleted");
+    if (mark)
+        *mark = '\0';
+    const char *inside = p->path + strlen(bind.dir);
+    if (snprintf(path, sizeof path, "%s%s%s", whole.dir, bind.root, inside) >= PATH_MAX) {
         complain("cannot resolve the path '%s': %s", p->path, strerror(ENAMETOOLONG));
         return -1;
     }
-    if (check_source(&bind, FORMATTED("%s%s", whole.dir, root)) < 0)
+    if (check_source(&bind, FORMATTED("%s%s", whole.dir, bind.root)) < 0)
         return -1;
     p->is_bind_point = !inside[0];
     p->is_read_only = strncmp(bind.options, "ro,", strlen("ro,")) == 0;
     p->mount_size = strlen(whole.dir);
     memcpy(p->path, path, sizeof path);
-    return 0;
+    if (!place_is_covered(p, path))
+        return 0;
+    complain("%s is a bind mount, and the file's path in the whole filesystem, %s, is covered by "
+             "another mount; unmount that, or run the command on another host",
+             bind.dir, path);
+    return -1;
 }
 
-static int find(const char *path, struct place *p, bool knows_binds)
+static int resolve(const char *path, struct place *p, bool knows_binds)
 {
     char cwd[PATH_MAX] = "", rest[PATH_MAX];
     int rc = 1;
     *p = (struct place){.mount_size = 0};
-    if (locate_await_quorum(path) < 0)
-        return -1;
     if (!path[0] || (path[0] != '/' && !getcwd(cwd, sizeof cwd)))
         rc = path[0] ? -errno : -ENOENT;
     else if (snprintf(rest, sizeof rest, "%s/%s", cwd, path) >= PATH_MAX)
         rc = -ENAMETOOLONG;
     for (int links = 0; rc == 1; links++)
         rc = links > SYMLINKS_MAX ? -ELOOP : append(p, rest, knows_binds);
+    return rc;
+}
+
+static int find(const char *path, struct place *p, bool knows_binds)
+{
+    if (locate_await_quorum(path) < 0)
+        return -1;
+    /* A link in a bind mount may lead to a whole mount. Version 1.0.0 accepts such a path. */
+    int rc = resolve(path, p, false);
+    if (rc == 0 && !p->mount_size && knows_binds)
+        rc = resolve(path, p, true);
     if (rc == -EPERM)
         complain("%s is a symbolic link of another user; use the path that it points to", p->path);
     else if (rc < 0)
@@ -187,6 +205,16 @@ int place_find(const char *path, struct place *p)
 int place_find_new(const char *path, struct place *p)
 {
     return find(path, p, false);
+}
+
+bool place_is_covered(const struct place *p, const char *path)
+{
+    struct mountinfo mount;
+    if (mountinfo_of(path, &mount) < 0)
+        return true;
+    const char *inside = mount.dir + strnlen(mount.dir, p->mount_size);
+    return inside[0] &&
+           (strcmp(mount.type, PAXFS_MOUNT_TYPE) != 0 || strcmp(mount.root, inside) != 0);
 }
 
 const char *place_name(const struct place *p)

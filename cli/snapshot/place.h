@@ -27,6 +27,8 @@ struct place {
 int place_find(const char *path, struct place *p);
 /* For a new file, which can be on any filesystem. A bind mount is treated as another filesystem. */
 int place_find_new(const char *path, struct place *p);
+/* Whether another mount shows other files at @path, which is in the mount of @p. Prints nothing. */
+bool place_is_covered(const struct place *p, const char *path);
 /* The last component; "" for the root directory of the mount. */
 const char *place_name(const struct place *p);
 /* Finds the state directory of the mount, which has PATH_MAX bytes. */

@@ -7,7 +7,6 @@
 
 #include "base/escape.h"
 #include "base/libc.h"
-#include "base/linux/mountinfo.h"
 #include "base/text/complain.h"
 #include "base/text/units.h"
 #include "cli/common/print.h"
@@ -75,14 +74,10 @@ static int open_ends(struct in_place *r)
 /* Another mount on the path would have other files than the daemon lists for that path. */
 static int check_same_mount(const struct in_place *r)
 {
-    struct mountinfo mount;
     struct stat source, target;
     if (fstat(r->run.source, &source) == 0 && fstat(r->run.target, &target) == 0 &&
-        source.st_dev == target.st_dev && mountinfo_of(r->top, &mount) == 0) {
-        const char *inside = mount.dir + strnlen(mount.dir, r->run.place->mount_size);
-        if (!inside[0] || strcmp(mount.root, inside) == 0)
-            return 0;
-    }
+        source.st_dev == target.st_dev && !place_is_covered(r->run.place, r->top))
+        return 0;
     complain("%s is covered by another mount; unmount that, or restore on another host", r->top);
     return -1;
 }

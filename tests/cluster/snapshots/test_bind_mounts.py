@@ -96,3 +96,50 @@ def a_bind_mount_without_a_usable_path_is_refused_with_the_cause(c):
         write(c.mnt(2, "refused", "a b", "sub", "file"), b"other")
         result = run(PAXFS, "snapshot", "restore", "refused", part + "/sub/file", expect=1)
         check(read(top + "/sub/file") == b"other", "another directory has changed: %s" % result)
+
+
+@test(shared=True, nodes=1)
+def a_restore_through_a_bind_mount_does_not_write_to_a_covering_mount(c):
+    top = start(c, "covered")
+    other = c.mnt(1, "covered", "other")
+    os.mkdir(other)
+    with bound(c, top, "--make-private") as part:
+        for source in ["-t", "tmpfs", "tmpfs"], ["--bind", other]:
+            run("mount", *source, top + "/sub")
+            try:
+                check_says(snapshot("restore", "covered", part + "/sub/file", expect=1), "covered by another mount")
+                check(not os.listdir(top + "/sub"), "the file was restored to the covering mount")
+            finally:
+                run("umount", top + "/sub")
+        with bound(c, top + "/sub") as inner:
+            run("mount", "--bind", inner, top + "/sub") # this cover shows the same files
+            try:
+                check_says(snapshot("list", part + "/sub/file"), "covered")
+            finally:
+                run("umount", top + "/sub")
+
+
+@test(shared=True, nodes=1)
+def a_link_from_a_bind_mount_to_the_whole_mount_is_followed(c):
+    """Version 1.0.0 treats a bind mount as another filesystem, and therefore accepts such a path."""
+    top = start(c, "linked")
+    os.symlink(top + "/sub", top + "/absolute")
+    os.symlink("sub", top + "/relative")
+    with bound(c, top) as part:
+        snapshot("restore", "linked", part + "/relative/file", expect=1)
+        snapshot("restore", "linked", part + "/absolute/file")
+        check(read(top + "/sub/file") == b"old", "not restored")
+
+
+@test()
+def a_bind_mount_is_accepted_after_its_source_has_returned(c):
+    """The kernel then takes the source for deleted."""
+    top = start(c, "returned")
+    with bound(c, top) as part:
+        os.rename(c.mnt(2, "returned", "a b"), c.mnt(2, "returned", "away"))
+        check(not os.path.exists(top), "the old name is still there")
+        refusal = snapshot("list", part + "/sub/file", expect=1)
+        check("moved, removed" in refusal and "//deleted" not in refusal, refusal)
+        os.rename(c.mnt(2, "returned", "away"), c.mnt(2, "returned", "a b"))
+        snapshot("restore", "returned", part + "/sub/file")
+        check(read(top + "/sub/file") == b"old", "not restored")
