@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/exit_codes.h"
 #include "base/linux/mountinfo.h"
 #include "cli/common/own_state.h"
 #include "cli/snapshot/jobs.h"
@@ -93,6 +92,13 @@ static bool variable_is(const char *name, const char *value)
     return found && strcmp(found, value) == 0;
 }
 
+/* The exit codes of the loader, a shell and systemd for a program that did not start or was killed.
+ * The others, such as 255 from ssh, may be the result of a further ExecStart= of a drop-in. */
+static bool is_failure_to_run(long code)
+{
+    return code >= 126 && code < 255;
+}
+
 /* The variables are described in systemd.exec(5). EXIT_CODE and EXIT_STATUS are those of the main
  * process, and are missing if the service has failed before it started that process. */
 bool monitoring_find_crash(char cause[JOB_DETAIL_MAX + 1])
@@ -100,9 +106,12 @@ bool monitoring_find_crash(char cause[JOB_DETAIL_MAX + 1])
     const size_t size = JOB_DETAIL_MAX + 1;
     const char *status = getenv("EXIT_STATUS");
     bool has_exited = variable_is("EXIT_CODE", "exited");
-    if (variable_is("SERVICE_RESULT", "success"))
+    /* If the run had begun its job, the daemon reports that it was interrupted. */
+    bool was_stopped =
+        variable_is("SERVICE_RESULT", "signal") && variable_is("EXIT_STATUS", "TERM");
+    if (was_stopped || variable_is("SERVICE_RESULT", "success"))
         return false;
-    if (status && has_exited && strtol(status, NULL, 10) > BACKUP_RUN_WARNING)
+    if (status && has_exited && is_failure_to_run(strtol(status, NULL, 10)))
         snprintf(cause, size,
                  "its service ended with status %.8s; check the drop-ins of paxfs-backup@.service",
                  status);
@@ -114,10 +123,9 @@ bool monitoring_find_crash(char cause[JOB_DETAIL_MAX + 1])
         snprintf(cause, size, "the run was killed by signal %.16s", status);
     else if (!status && (variable_is("SERVICE_RESULT", "signal") ||
                          variable_is("SERVICE_RESULT", "core-dump")))
-        snprintf(
-            cause, size,
-            "a command before the run was killed; check SystemCallFilter= and ExecStartPre= in "
-            "the drop-ins of paxfs-backup@.service");
+        snprintf(cause, size,
+                 "a command before the run was killed; unless the service was stopped, check "
+                 "SystemCallFilter= and ExecStartPre= in the drop-ins of paxfs-backup@.service");
     else
         return false;
     return true;

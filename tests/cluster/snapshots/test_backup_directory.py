@@ -204,3 +204,23 @@ def verify_lists_only_the_backups_and_foreign_files_of_a_directory(c):
         open(path, "w").close()
     found = {f["path"]: f["result"] for f in json.loads(d.command("verify", "--json").output)["files"]}
     check(found == {backup: "ok", d.path + "/notes": "skipped"}, found)
+
+
+@test(nodes=1)
+def only_a_crash_of_the_service_is_recorded(c):
+    d = Directory(c)
+
+    def is_recorded(result, code, status):
+        """The arguments are systemd's variables for ExecStopPost=."""
+        d.command("run", "--record-crash", env=dict(os.environ, SERVICE_RESULT=result, EXIT_CODE=code, EXIT_STATUS=status))
+        return any(r["code"] == "backup_failed" for r in c.status(1)["reasons"])
+
+    for ending in (("success", "exited", "0"), ("exit-code", "exited", "1"),
+                   ("signal", "killed", "TERM"),  # systemctl stop, or a shutdown
+                   ("signal", "exited", "0"),     # the same during ExecStartPost=
+                   ("exit-code", "exited", "7"), ("exit-code", "exited", "255")): # a second ExecStart=
+        check(not is_recorded(*ending), "%s counts as a failed backup" % (ending,))
+    for ending in ("timeout", "killed", "TERM"), ("core-dump", "dumped", "SYS"), ("exit-code", "exited", "127"):
+        check(is_recorded(*ending), "%s does not count as a failed backup" % (ending,))
+        d.back_up()
+        check(not is_recorded("success", "exited", "0"), "the report outlasts a good run")
