@@ -28,15 +28,15 @@ static bool is_program(const char *path)
     return S_ISREG(status.st_mode) && (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH));
 }
 
-/* @dirs is a PATH, which ends at a space. */
-static bool is_in_path(const char *dirs, const char *name)
+/* The list @dirs ends at a colon or a space that is not its @separator. */
+static bool is_in_path(const char *dirs, char separator, const char *name)
 {
     for (;; dirs++) {
         int size = (int)strcspn(dirs, ": ");
         if (is_program(FORMATTED("%.*s/%s", size, dirs, name)))
             return true;
         dirs += size;
-        if (*dirs != ':')
+        if (*dirs != separator)
             return false;
     }
 }
@@ -47,10 +47,10 @@ static bool service_finds(const char *name)
     char value[PROPERTY_SIZE] = " ";
     if (service_property(SERVICE, "Environment", value + 1, sizeof value - 1) &&
         strstr(value, " PATH="))
-        return is_in_path(strstr(value, " PATH=") + strlen(" PATH="), name);
-    return is_in_path(SERVICE_PATH, name) ||
+        return is_in_path(strstr(value, " PATH=") + strlen(" PATH="), ':', name);
+    return is_in_path(SERVICE_PATH, ':', name) ||
            (service_property(SERVICE, "ExecSearchPath", value, sizeof value) && value[0] &&
-            is_in_path(value, name));
+            is_in_path(value, ' ', name));
 }
 
 static bool has_sendmail(void)

@@ -131,8 +131,9 @@ def doctor_notes_an_alert_command_that_cannot_run(package):
         for command in "cat -n", "/opt/bin/notify", "'/opt/my tools/send' root", "${SENDER}":
             line = finding("ExecStart=", "ExecStart=paxfs-check " + command)
             check(line.startswith("ok"), command + ": " + line)
-        line = finding("Environment=PATH=/opt/bin:/usr/sbin:/usr/bin", "ExecStart=", "ExecStart=paxfs-check notify")
-        check(line.startswith("ok"), "the service's PATH is ignored: " + line)
+        for path in "Environment=PATH=/opt/bin:/usr/sbin:/usr/bin", "ExecSearchPath=/usr/sbin:/usr/bin:/opt/bin":
+            line = finding(path, "ExecStart=", "ExecStart=paxfs-check notify")
+            check(line.startswith("ok"), path + " is ignored: " + line)
         for unit, verdict in ("missing.service", "note"), ("paxfsd.service", "ok"):
             line = finding("[Unit]", "OnFailure=" + unit)
             check(line.startswith(verdict), unit + ": " + line)
