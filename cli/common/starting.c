@@ -160,8 +160,7 @@ static void mention_advertised_port(const char *state_dir)
                      config.listen, config.local, COMMAND("status"));
 }
 
-/* A removed or outdated host learns of that only when it has connected, and its daemon then stops.
- */
+/* A removed or outdated host learns of that only when it has connected. Its daemon then stops. */
 static bool report_exclusion(const char *state_dir)
 {
     struct admin_response status;
