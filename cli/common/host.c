@@ -215,10 +215,10 @@ void host_suggest_mount(const char *state_dir)
     snprintf(dir, sizeof dir, "/srv/%s", is_instance ? state_dir + strlen(instance) : "shared");
     if (mountinfo_at(dir, &taken) == 0)
         snprintf(dir, sizeof dir, "MOUNTPOINT");
+    if (geteuid() == 0)
+        puts("to mount at every boot, add --update-fstab to the following paxfs mount");
     advice_print(stdout, "next: paxfs mount %s %s      (or: mount -t paxfs %s %s)",
                  SHELL_WORD(state_dir), SHELL_WORD(dir), SHELL_WORD(state_dir), SHELL_WORD(dir));
-    if (geteuid() == 0)
-        puts("to mount it at every boot too, add --update-fstab to paxfs mount");
 }
 
 bool host_is_for_user(const char *verb)
