@@ -15,8 +15,9 @@ from sqlite_programs import use_ofd_locks
 ROWS, PROCESSES, COMMITS_MAX = 300, 3, 1 << 18
 LOCKINGS = "fcntl", "ofd", "exclusive"
 BUSY = "database is locked", "locking protocol"
-# integrity_check reports EIO (code 8458) in its text, and then the unread pages as faults. Only the first line counts.
-READ_FAILED = re.compile(r".*\n.*(failed to get page|unable to get the page. error code=8458)")
+# integrity_check reports a failed read in its text, and then the unread pages as faults. Only the first line counts.
+# EIO has the code 8458. ESTALE, which the retired FILE-wal of an old instance returns, has the code 266.
+READ_FAILED = re.compile(r".*\n.*(failed to get page|unable to get the page. error code=(8458|266)\b)")
 LIMIT_S = 60 + 20 * int(os.environ.get("PAXFS_FAULTS", 15))
 # Older versions lose commits on any filesystem: if a checkpoint runs beside another process's commit (the "WAL-reset
 # bug"), and in a recovery after ROLLBACK TO has undone overwritten frames.
