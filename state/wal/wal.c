@@ -284,8 +284,8 @@ static int let_go(struct wal *w, uint32_t count)
         w->gone = max_u64(w->gone, gone[i]->slot_max);
         bool is_spare = w->spare_count < SPARES_MAX;
         int rc = is_spare ? make_spare(w, gone[i]) : wal_segment_remove(w, gone[i]);
-        if (rc < 0)
-            w->failure = rc;
+        if (rc < 0) /* a lack of space would make the caller wait and try again */
+            w->failure = disk_space_ran_out(rc) ? -EIO : rc;
     }
     return w->failure;
 }

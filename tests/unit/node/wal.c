@@ -811,6 +811,69 @@ Test(wal, a_disk_that_is_full_where_a_batch_is_written_is_final)
     fail_batch_6(memdisk_fail_write, -ENOSPC);
 }
 
+Test(wal, a_sync_that_a_quota_refuses_is_final)
+{
+    fail_batch_6(memdisk_fail_sync, -EDQUOT);
+}
+
+static bool is_quota_full;
+
+static int write_first_block_if_full(void *context, int file, const void *bytes, size_t size,
+                                     uint64_t offset)
+{
+    int rc = memdisk_io(l.disk).write(context, file, bytes, is_quota_full ? WAL_BLOCK_SIZE : size,
+                                      offset);
+    return is_quota_full ? -EDQUOT : rc;
+}
+
+/* Two batches are good. Only the first block of the third one is written. */
+static void refuse_batch_3(void)
+{
+    accept_batches(l.wal, 1, 2, 300);
+    l.wal->io.write = write_first_block_if_full;
+    is_quota_full = true;
+    accept(l.wal, 3, 3, 3 * WAL_BLOCK_SIZE);
+    cr_assert_eq(wal_sync(l.wal), -EDQUOT);
+}
+
+Test(wal, a_batch_that_a_quota_has_cut_short_is_written_again)
+{
+    refuse_batch_3();
+    cr_expect_eq(try_accept(l.wal, 4, 4, 300), -EDQUOT);
+    cr_expect_eq(promise(l.wal, 100), 0); /* the next attempt has another header */
+    expect_slots(l.wal, 1, 2);
+    is_quota_full = false;
+    accept_batches(l.wal, 4, 5, 300);
+    log_reopen(&l);
+    expect_slots(l.wal, 1, 5);
+    cr_expect_eq(l.recovered.promised.round, 100);
+}
+
+Test(wal, a_batch_that_a_quota_has_cut_short_is_gone_after_a_crash)
+{
+    refuse_batch_3();
+    log_reopen(&l);
+    expect_slots(l.wal, 1, 2);
+    accept_batches(l.wal, 3, 4, 300);
+    log_reopen(&l);
+    expect_slots(l.wal, 1, 4);
+}
+
+static int refuse_removal(void *context, const char *path)
+{
+    (void)context, (void)path;
+    return -EDQUOT;
+}
+
+/* The log's thread would wait forever after -EDQUOT, because a failed log stays failed. */
+Test(wal, a_final_failure_is_never_reported_as_a_lack_of_space)
+{
+    accept_batches(l.wal, 1, 200, 3000);
+    l.wal->io.remove = refuse_removal;
+    cr_expect_eq(wal_collect(l.wal, 200), -EIO);
+    cr_expect_eq(wal_sync(l.wal), -EIO);
+}
+
 Test(wal, the_next_segment_is_made_ahead_a_piece_at_a_time)
 {
     struct wal_view view;
