@@ -26,6 +26,7 @@
 enum {
     GROUPS_MAX = 64,  /* a subvolume's own group and its ancestors */
     LEVEL_SHIFT = 48, /* in the ID of a group */
+    LIMIT_MIN = 4096, /* a size of 0 means an unknown size, which never counts as full */
     SYSFS_PATH_SIZE = 160,
 };
 
@@ -162,7 +163,7 @@ static void apply_limits(int qgroups, const char *group, struct btrfs_quota *quo
             continue;
         if (used > INT64_MAX) /* the count of an inconsistent group can be negative */
             used = 0;
-        quota->limit = MIN(quota->limit, limit);
+        quota->limit = MIN(quota->limit, MAX(limit, LIMIT_MIN));
         quota->room = MIN(quota->room, limit > used ? limit - used : 0);
     }
 }

@@ -137,6 +137,19 @@ def names_the_group(c):
                for r in (c.status(1) or {}).get("reasons", ()))
 
 
+@test(up=False)
+def a_limit_of_zero_suspends_only_its_host(c):
+    volume = Subvolume(c, 1)
+    await_capacity_below(c.up(), DISK)
+    volume.limit(0)
+    try:
+        wait_until(lambda: names_the_group(c), 10, "the status names the quota group")
+        store(c.mnt(2, "file"), bytes(4 * MIB))
+    finally:
+        volume.limit("none")
+    wait_until(lambda: not names_the_group(c), 20, "the host has resumed")
+
+
 def write_until(c, is_done):
     while not is_done():
         store(c.mnt(1, "busy"), os.urandom(4096))
