@@ -332,7 +332,6 @@ int main(int argc, char **argv)
     if (holding_begin(sizeof(struct takeover_state), &held))
         node.host.takeover = held.memory;
     allocator_limit_retention();
-    log_rotation_follow();
     parse(argc, argv, &o);
     if (o.foreground) {
         adoption_begin(o.state_dir);
@@ -342,6 +341,7 @@ int main(int argc, char **argv)
     char error[COVER_TEXT_SIZE];
     static char state_dir[PATH_MAX];
     int rc = hold_state_dir(o.state_dir, state_dir);
+    log_rotation_follow(); /* not earlier, because the log's path may lead to a cover */
     if (rc < 0 && cover_hides_state(o.state_dir, error))
         return complain(o.state_dir, error, "");
     if (rc < 0)

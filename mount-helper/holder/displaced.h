@@ -3,7 +3,7 @@
  * A daemon continues in its directory when that is covered, renamed or replaced (base/anchor.h).
  * Its socket and its locks are then out of reach, so a command would see no daemon, and could
  * create or start a second state. These functions find the directory through the descriptor of the
- * holder or the daemon. They trust only processes of the caller's user and mount namespace. */
+ * holder or the daemon. They consider only processes that processes_is_trusted() accepts. */
 #ifndef MOUNT_HELPER_HOLDER_DISPLACED_H
 #define MOUNT_HELPER_HOLDER_DISPLACED_H
 

@@ -23,16 +23,23 @@ bool processes_read(pid_t pid, const char *name, char *out, size_t room)
     return size > 0;
 }
 
+static bool is_shared(pid_t pid, const char *name)
+{
+    char own_path[PROC_PATH_SIZE], other_path[PROC_PATH_SIZE];
+    struct stat own, other;
+    snprintf(own_path, sizeof own_path, "/proc/self/%s", name);
+    snprintf(other_path, sizeof other_path, "/proc/%d/%s", (int)pid, name);
+    return stat(other_path, &other) == 0 && stat(own_path, &own) == 0 &&
+           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+}
+
 /* Compares the real user ID, because any user can choose the arguments of a setuid program. */
 bool processes_is_trusted(pid_t pid)
 {
-    char status[1024] = "", line[32], path[PROC_PATH_SIZE];
-    struct stat own, other;
+    char status[1024] = "", line[32];
     snprintf(line, sizeof line, "\nUid:\t%u\t", (unsigned)geteuid());
-    snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);
     return processes_read(pid, "status", status, sizeof status) && strstr(status, line) &&
-           stat(path, &other) == 0 && stat("/proc/self/ns/mnt", &own) == 0 &&
-           own.st_ino == other.st_ino;
+           is_shared(pid, "ns/mnt") && is_shared(pid, "root");
 }
 
 /* The name is compared first, because reading the arguments of a blocked process can block. */

@@ -9,7 +9,7 @@
 /* Reads the start of /proc/@pid/@name into @out, which must be zeroed. Two NUL bytes remain. */
 bool processes_read(pid_t pid, const char *name, char *out, size_t room);
 
-/* Returns true if @pid has the caller's user and mount namespace. */
+/* Returns true if @pid has the caller's user, mount namespace and root directory. */
 bool processes_is_trusted(pid_t pid);
 
 /* Returns a trusted process named @program for which @matches returns true, or 0. @argument is the

@@ -1,5 +1,5 @@
 """The state directory of a running host is covered, renamed or replaced (base/anchor.h, mount-helper/holder/displaced.h)."""
-import contextlib, os, shutil, signal
+import contextlib, json, os, re, shutil, signal
 
 from files import MIB, read
 from harness import MOUNT, PAXFS, check, run, test, wait_until
@@ -162,6 +162,37 @@ def commands_find_a_daemon_whose_directory_was_renamed(c):
         finally:
             os.rename(state + ".old", state)
         check_file_survives(state, mount)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_daemon_that_follows_a_crash_under_a_cover_logs_to_the_original(c):
+    def daemon():
+        output = paxfs("status", "--json", "--state", state)
+        return json.loads(output.splitlines()[0]).get("node", {}).get("pid") if output.startswith("{") else None
+    with sole_host(c) as (state, _):
+        with covered(state):
+            pid = daemon()
+            os.kill(pid, signal.SIGKILL)
+            wait_until(lambda: daemon() not in (None, pid), 20, "the next daemon")
+            check(os.listdir(state) == [], "the cover has %s" % os.listdir(state))
+
+
+@test(nodes=1, up=False, verify=False)
+def a_command_in_a_chroot_leaves_the_daemon_of_the_same_path_alone(c):
+    root = os.path.join(c.dir, "root")
+    os.makedirs(root + "/proc")
+    shutil.copy(PAXFS, root)
+    for library in re.findall(r"(/\S+) \(", run("ldd", PAXFS, expect=None).output):
+        run("cp", "--parents", "--dereference", library, root)
+    with sole_host(c) as (state, _):
+        os.makedirs(root + state)
+        run("mount", "-t", "proc", "proc", root + "/proc")
+        try:
+            output = run("chroot", root, "/paxfs", "status", "--state", state, env={"PATH": os.environ["PATH"]},
+                         expect=3).output
+        finally:
+            run("umount", "--lazy", root + "/proc")
+    check("no daemon is running" in output and "was moved" not in output, output)
 
 
 @test(nodes=1, up=False, verify=False)
