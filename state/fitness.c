@@ -21,7 +21,8 @@
 static bool is_program(const char *dir, const struct disk_space *disk)
 {
     struct stat status;
-    return disk->type == FUSE_SUPER_MAGIC && stat(dir, &status) == 0 && major(status.st_dev) == 0;
+    return disk->type == FUSE_SUPER_MAGIC && stat(ANCHORED(dir), &status) == 0 &&
+           major(status.st_dev) == 0;
 }
 
 int fitness_measure(const char *dir, struct fitness_space *space)
