@@ -85,6 +85,7 @@ struct recovery_view {
 struct room {
     struct shares shares;
     uint64_t total, available; /* for ordinary users */
+    uint64_t divided;          /* the total from which the shares were computed */
     bool is_short;             /* fell below the floor, and has not recovered to twice the floor */
     bool is_paused;            /* the core receives no events because the disk is short */
     bool has_quota_group;      /* as in struct disk_space */

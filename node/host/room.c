@@ -13,9 +13,10 @@
 
 #define PERIOD_NS (35000 * NS_PER_MS) /* longer than the commit interval of Btrfs */
 
-static struct shares shares_of_host(const struct host *h)
+static void divide(struct host *h)
 {
-    return (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
+    h->room.shares = (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
+    h->room.divided = h->room.total;
 }
 
 struct store_thread_bounds room_store_bounds(const struct host *h)
@@ -34,7 +35,7 @@ static void divide_again(struct host *h)
 {
     const struct shares before = h->room.shares;
     struct shares *s = &h->room.shares;
-    *s = shares_of_host(h);
+    divide(h);
     s->held = before.held;
     s->ahead = before.ahead;
     s->watch = before.watch;
@@ -58,12 +59,16 @@ static int measure(struct host *h)
     return 0;
 }
 
+/* Without a quota group, only a large change counts, because the size of a ZFS dataset varies with
+ * the use of its pool. */
 bool room_measure(struct host *h)
 {
-    const struct room before = h->room;
+    const struct room *r = &h->room;
+    bool had_quota_group = r->has_quota_group;
     if (measure(h) < 0)
         return false;
-    if (h->room.total != before.total && (h->room.has_quota_group || before.has_quota_group))
+    bool is_far = r->total < r->divided / 2 || r->total / 2 > r->divided;
+    if (r->total != r->divided && (is_far || r->has_quota_group || had_quota_group))
         divide_again(h);
     return true;
 }
@@ -72,7 +77,7 @@ int room_open(struct host *h)
 {
     int rc = measure(h);
     if (rc == 0)
-        h->room.shares = shares_of_host(h);
+        divide(h);
     return rc;
 }
 

@@ -6,8 +6,8 @@
 
 /* Measures the disk and divides it into shares. Call first. Returns 0 or -errno. */
 int room_open(struct host *h);
-/* Measures the disk again, and adapts the shares to a changed limit of a quota group. Returns false
- * if the measurement failed. */
+/* Measures the disk again, and adapts the shares to a new size or limit. Returns false if the
+ * measurement failed. */
 bool room_measure(struct host *h);
 /* Returns the bounds of the store thread that the shares require. */
 struct store_thread_bounds room_store_bounds(const struct host *h);

@@ -132,6 +132,17 @@ def a_limit_that_is_set_on_a_running_host_ends_in_enospc_on_all_hosts(c):
     check_never_suspended(c, 3)
 
 
+@test(nodes=1, up=False)
+def a_limit_that_statfs_shows_also_reduces_the_reserve_of_a_running_host(c):
+    """The size of a tmpfs changes as that of a project quota does."""
+    os.makedirs(c.state(1))
+    run("mount", "-t", "tmpfs", "-o", "size=100g,mode=700", "disk", c.state(1))
+    await_capacity_below(c.up(), 100 * 1024 * MIB)
+    run("mount", "-o", "remount,size=2g", c.state(1))
+    await_capacity_below(c, 2048 * MIB)
+    store(c.mnt(1, "file"), bytes(20 * MIB))
+
+
 def names_the_group(c):
     return any(r["code"] == "disk_short" and "btrfs qgroup limit" in r["what_to_do"]
                for r in (c.status(1) or {}).get("reasons", ()))
