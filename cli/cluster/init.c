@@ -578,6 +578,9 @@ static void warn_of_other_address(const char *list, const struct config *c)
 
 static int confirm_member(const struct arguments *a, const struct config *c)
 {
+    char state_dir[PATH_MAX];
+    if (displaced_resolve(a->state, state_dir) == 0)
+        displaced_warn(state_dir);
     bool is_stopped = a->starts && daemon_probe(a->state) < 0;
     if (a->starts && host_start_daemon() < 0)
         return EXIT_FAILED;
@@ -604,11 +607,12 @@ int command_init(int argc, char **argv)
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
     if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
-        displaced_refuses("init", a.state) || asking_report_exclusion(a.state))
+        asking_report_exclusion(a.state))
         return EXIT_FAILED;
     if (is_member_already(&a, &former))
         return confirm_member(&a, &former);
-    if (fill_in(&a, &former, &addresses) < 0 || make(&a, &former, &c, &goes_on) < 0)
+    if (displaced_refuses("init", a.state) || fill_in(&a, &former, &addresses) < 0 ||
+        make(&a, &former, &c, &goes_on) < 0)
         return EXIT_FAILED;
     if (a.given_listen)
         naming_note(a.state, c.name, naming_with_port(a.given_listen, a.listen, given));

@@ -149,8 +149,9 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
                  m->name);
     }
     if (seat != h->self && h->peers[seat].status.disk_short) {
-        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "disk_short",
-                                             "free disk space on that host");
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "disk_short",
+            "free disk space on that host, or raise the quota of its state directory");
         snprintf(r->text, sizeof r->text, "the disk of %s is full, so that host is suspended",
                  m->name);
     }

@@ -204,6 +204,25 @@ def init_notes_a_stopped_state_under_its_directory(c):
     check("note: this host has an earlier state" in output, output)
 
 
+@test(nodes=1, up=False, verify=False)
+def a_repeated_init_succeeds_under_a_copy_and_names_the_mount(c):
+    state, copy = os.path.join(c.dir, "state"), os.path.join(c.dir, "copy")
+    init = ("init", "--state", state, "--name", "n1", "--cluster", "n1=127.0.0.1:%d" % c.port,
+            "--insecure-plain-text")
+    os.makedirs(state)
+    paxfs(*init, expect=0)
+    paxfs("start", "--state", state, expect=0)
+    try:
+        run("cp", "-a", state, copy, expect=None) # a temporary file can vanish
+        run("mount", "--bind", copy, state)
+        try:
+            check_names_cause(paxfs(*init, expect=0), "umount -l " + state)
+        finally:
+            run("umount", "--lazy", state)
+    finally:
+        paxfs("stop", "--state", state)
+
+
 @test(nodes=1, verify=False)
 def commands_name_a_state_directory_that_was_deleted(c):
     shutil.rmtree(c.state(1))
