@@ -22,12 +22,9 @@ static void set_anchor(const char *dir, const char *link)
     anchor.dir_size = strlen(anchor.dir);
 }
 
-int anchor_hold(const char *dir)
+void anchor_take(const char *dir, int opened)
 {
     char link[ANCHOR_LINK_SIZE];
-    int opened = open(ANCHORED(dir), O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (opened < 0)
-        return -errno;
     int fd = fcntl(opened, F_DUPFD_CLOEXEC, ANCHOR_FD);
     if (fd < 0)
         fd = opened; /* commands cannot find this one */
@@ -36,6 +33,14 @@ int anchor_hold(const char *dir)
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     if (access(link, F_OK) == 0)
         set_anchor(dir, link);
+}
+
+int anchor_hold(const char *dir)
+{
+    int opened = open(ANCHORED(dir), O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (opened < 0)
+        return -errno;
+    anchor_take(dir, opened);
     return 0;
 }
 

@@ -18,6 +18,8 @@ enum { ANCHOR_LINK_SIZE = 48 };
 /* Opens ANCHORED(@dir), and anchors @dir there. @dir is absolute, without symbolic links. Without
  * /proc, paths stay as they are. Call it once, before there are threads. Returns 0 or -errno. */
 int anchor_hold(const char *dir);
+/* Like anchor_hold(), for a directory that is already open. Takes ownership of @opened. */
+void anchor_take(const char *dir, int opened);
 /* Anchors @dir in the directory that @process holds, for as long as that process runs. */
 void anchor_share(const char *dir, pid_t process);
 /* Returns @link: the path in /proc of the directory that @process holds. */

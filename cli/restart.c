@@ -183,7 +183,7 @@ int command_restart(int argc, char **argv)
         given = argv[optind];
     if (locate_state_dir(given, state_dir) < 0)
         return RESTART_FAILED;
-    if (displaced_follow(state_dir)) { /* a new holder would start in the other directory */
+    if (displaced_follow(state_dir)) {
         complain("restart: nothing was changed; first return the state directory to its path");
         return RESTART_FAILED;
     }

@@ -1,6 +1,7 @@
 #include "node/adoption.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,8 +10,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/anchor.h"
 #include "base/disk.h"
 #include "base/log.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/holder/holder.h"
 #include "mount-helper/holder/holding.h"
 #include "mount-helper/holder/manager.h"
@@ -36,7 +39,8 @@ static pid_t find_listener(const char *state_dir)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     struct ucred peer = {.pid = -1};
     socklen_t size = sizeof peer;
-    int length = snprintf(address.sun_path, sizeof address.sun_path, "%s/admin.sock", state_dir);
+    int length =
+        snprintf(address.sun_path, sizeof address.sun_path, "%s/admin.sock", ANCHORED(state_dir));
     if (length < 0 || (size_t)length >= sizeof address.sun_path)
         return -1;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -98,10 +102,26 @@ static int request_adoption(const char *state_dir, pid_t pid)
     return setenv(HOLDER_ADOPTED_VARIABLE, adopted, 1) < 0 ? -errno : 0;
 }
 
+/* If a daemon's directory is no longer at its path, this process and the holder use that directory.
+ * It is opened now, because the daemon exits once it is adopted. Returns its name. */
+static const char *follow_daemon(const char *state_dir, char real[PATH_MAX])
+{
+    char number[16];
+    if (displaced_resolve(state_dir, real) < 0 || !displaced_follow(real))
+        return state_dir;
+    int dir = open(ANCHORED(real), O_PATH | O_DIRECTORY); /* the holder inherits it */
+    snprintf(number, sizeof number, "%d", dir);
+    if (dir >= 0)
+        setenv(HOLDER_DISPLACED_VARIABLE, number, 1);
+    return real;
+}
+
 void adoption_begin(const char *state_dir)
 {
+    char real[PATH_MAX];
     if (!manager_spares_daemon() || !holding_is_wanted() || holding_had_holder())
         return;
+    state_dir = follow_daemon(state_dir, real);
     /* A daemon that is starting or exiting has the lock but does not listen. */
     for (; is_locked(state_dir); usleep(POLL_US)) {
         pid_t pid = find_listener(state_dir);

@@ -17,6 +17,8 @@
 
 /* Set for a holder that starts with an adopted daemon: "SOCKET PID". */
 #define HOLDER_ADOPTED_VARIABLE "PAXFS_ADOPTED"
+/* Set if the daemon's state directory is no longer at its path: a descriptor of it. */
+#define HOLDER_DISPLACED_VARIABLE "PAXFS_DISPLACED"
 
 /* Descriptors that the daemon starts with. */
 enum {

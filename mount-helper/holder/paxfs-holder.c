@@ -140,6 +140,19 @@ static int take_state_dir(const char *state_dir)
     return rc;
 }
 
+/* Like take_state_dir(), but prefers the displaced directory of an adopted daemon. */
+static int inherit_state_dir(const char *state_dir)
+{
+    char real[PATH_MAX];
+    const char *displaced = getenv(HOLDER_DISPLACED_VARIABLE);
+    if (!displaced)
+        return take_state_dir(state_dir);
+    const char *name = realpath(state_dir, real) ? real : state_dir;
+    anchor_take(name, (int)strtol(displaced, NULL, 10));
+    unsetenv(HOLDER_DISPLACED_VARIABLE);
+    return holder_lock_take(name);
+}
+
 static int start_daemon(struct holder *h)
 {
     int ends[2];
@@ -482,7 +495,7 @@ static const char *find_state_dir(int count, char **command)
 static bool lock_state_dir(const char *state_dir, bool *has_lock)
 {
     char other[HOLDER_LABEL_SIZE];
-    int rc = state_dir ? take_state_dir(state_dir) : 0;
+    int rc = state_dir ? inherit_state_dir(state_dir) : 0;
     *has_lock = rc == 0;
     if (rc == -EWOULDBLOCK && !getenv(HOLDER_ADOPTED_VARIABLE)) {
         dprintf(STDERR_FILENO,
