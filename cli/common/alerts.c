@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/linux/mount_table.h"
@@ -15,7 +16,9 @@
 
 #define TEST_ADVICE "; test that with: paxfs-check --test"
 #define SERVICE      "paxfs-check.service"
+#define TIMER          "paxfs-check.timer"
 #define SERVICE_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define ARCHIVE_MARKER "/etc/paxfs-archive" /* see packaging/static/layout */
 
 enum { PROPERTY_SIZE = 4096 };
 
@@ -140,10 +143,31 @@ static struct alerts lacking_command(const char *words)
     return lacking(text);
 }
 
+/* A timer cannot start while it or its service is masked. A mask replaces the archive's unit. */
+static struct alerts lacking_timer(void)
+{
+    static const char *const units[] = {TIMER, SERVICE};
+    static char text[ADVICE_SIZE];
+    char masked[sizeof " " TIMER " " SERVICE] = "", state[32];
+    size_t size = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(units); i++)
+        if (service_property(units[i], "LoadState", state, sizeof state) &&
+            strcmp(state, "masked") == 0)
+            size += (size_t)snprintf(masked + size, sizeof masked - size, " %s", units[i]);
+    if (size == 0)
+        return lacking("no alert leaves this host, because its periodic check is off; run: "
+                       "systemctl enable --now " TIMER);
+    snprintf(text, sizeof text,
+             "no alert leaves this host, because its periodic check is off and masked; run: "
+             "systemctl unmask%s, then %ssystemctl enable --now " TIMER,
+             masked, access(ARCHIVE_MARKER, F_OK) == 0 ? "the archive's installer, then " : "");
+    return lacking(text);
+}
+
 static struct alerts describe_service(void)
 {
     char timer[32], command[PROPERTY_SIZE], on_failure[256];
-    if (!service_property("paxfs-check.timer", "ActiveState", timer, sizeof timer) ||
+    if (!service_property(TIMER, "ActiveState", timer, sizeof timer) ||
         !service_property(SERVICE, "ExecStart", command, sizeof command) ||
         !service_property(SERVICE, "OnFailure", on_failure, sizeof on_failure))
         return has_sendmail()
@@ -151,8 +175,7 @@ static struct alerts describe_service(void)
                    : lacking("sendmail is not installed, so no alert leaves this host unless "
                              "paxfs-check runs regularly with a command; see man paxfs-check");
     if (strcmp(timer, "active") != 0)
-        return lacking("no alert leaves this host, because its periodic check is off; run: "
-                       "systemctl enable --now paxfs-check.timer");
+        return lacking_timer();
     const char *arguments = strstr(command, "argv[]="); /* "argv[]=PROGRAM WORD... ; " */
     const char *wrong = arguments ? find_wrong_command(arguments + strlen("argv[]=")) : NULL;
     if (wrong)

@@ -124,3 +124,13 @@ def a_unit_is_masked_and_unmasked_as_the_manual_says(machine):
     machine.run("archive/install && ! systemctl start paxfs-check.timer && ! systemctl is-active paxfs-check.timer")
     machine.run("set -e\n" + re.sub(r"\S+/install", "archive/install", unmask))
     machine.run("systemctl is-active paxfs-check.timer")
+
+
+@test(needs=host, limit=600)
+def doctor_advises_how_to_unmask_the_periodic_check(machine):
+    mask, _ = code_blocks("Disabling a unit", "reference/platforms.md")
+    machine.run("archive/install && paxfs init && paxfs start")
+    for line in mask, mask + "\nln -sf /dev/null /etc/systemd/system/paxfs-check.service && systemctl daemon-reload":
+        advice = machine.run(line + "\npaxfs doctor | grep ' alerts  '").output.split("run: ")[1]
+        machine.run(advice.replace("the archive's installer", "archive/install").replace(", then ", " && "))
+        machine.run("systemctl is-active paxfs-check.timer")
