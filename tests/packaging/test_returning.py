@@ -41,7 +41,7 @@ def behind_a_firewall_the_installer_fails_until_the_host_has_returned(package):
         first = machines[0]
         run_on_all(machines, FIREWALL)
         warns(first, "archive/install")
-        warns(first, "archive/install")
+        warns(first, "archive/install", advice="firewall")
         machines[2].run("echo works >/srv/shared/file && sync /srv/shared/file")
         run_on_all(machines, "nft delete table inet wall")
         succeeds(first, "archive/install && grep works /srv/shared/file")
