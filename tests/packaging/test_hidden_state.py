@@ -2,7 +2,7 @@
 from harness import check, test, wait_until
 from machines import service
 from packages import package, released_archive, unpack
-from test_returning import cluster, succeeds, warns
+from returning import cluster, succeeds, warns
 
 EMPTY = "mount -t tmpfs cover /var/lib/paxfs"
 COPY = "rm -rf /copy && cp -a /var/lib/paxfs /copy && mount --bind /copy /var/lib/paxfs"

@@ -1,38 +1,12 @@
 """An installation reports a host that worked before and does not return to its cluster."""
-import contextlib
-
 from harness import check, test, wait_until
-from machines import form_cluster, run_on_all
+from machines import run_on_all
 from packages import archive_path, network, package, released_archive, unpack
+from returning import cluster, succeeds, warns
 
-WARNING = "this host has not returned to its cluster"
 # Only the existing connections continue to work.
 FIREWALL = ("nft 'table inet wall { chain in { type filter hook input priority 0; policy drop; iif lo accept; "
             "ct state established accept; }; }'")
-
-
-@contextlib.contextmanager
-def cluster(count, package, installation):
-    """Its machines also have the archive in /root/archive."""
-    with network(count, package) as machines:
-        for machine in machines:
-            unpack(machine, archive_path())
-        run_on_all(machines, installation)
-        form_cluster(machines)
-        wait_until(lambda: machines[0].status()["membership"]["voters_up"] == count, 60, "all hosts vote")
-        run_on_all(machines, "paxfs status --wait 50")
-        yield machines
-
-
-def warns(machine, line, code=1, advice="paxfs status --state /var/lib/paxfs"):
-    printed = machine.run(line, expect=code, timeout=240).output
-    check(WARNING in printed and advice in printed and "serves its mount" not in printed, "%s: %s" % (line, printed))
-
-
-def succeeds(machine, line):
-    printed = machine.run(line, timeout=240).output
-    check(WARNING not in printed, "%s: %s" % (line, printed))
-    return printed
 
 
 @test(needs=package, limit=900)
