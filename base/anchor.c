@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Commands of other versions look for this descriptor, so its number must stay. It is above those
@@ -13,6 +14,7 @@ enum { ANCHOR_FD = 40 };
 static struct {
     char dir[PATH_MAX], link[ANCHOR_LINK_SIZE];
     size_t dir_size; /* 0: nothing is anchored */
+    int fd;          /* of anchor_take() */
 } anchor;
 
 static void set_anchor(const char *dir, const char *link)
@@ -30,6 +32,7 @@ void anchor_take(const char *dir, int opened)
         fd = opened; /* commands cannot find this one */
     else
         close(opened);
+    anchor.fd = fd;
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     if (access(link, F_OK) == 0)
         set_anchor(dir, link);
@@ -42,6 +45,26 @@ int anchor_hold(const char *dir)
         return -errno;
     anchor_take(dir, opened);
     return 0;
+}
+
+/* The kernel still shows the old name of a covered directory, and no valid name for one whose disk
+ * was unmounted. */
+bool anchor_was_renamed(void)
+{
+    char name[PATH_MAX];
+    struct stat held, named;
+    ssize_t size = anchor.dir_size ? readlink(anchor.link, name, sizeof name - 1) : -1;
+    if (size < 0 || stat(anchor.link, &held) < 0)
+        return false;
+    name[size] = '\0';
+    return held.st_nlink == 0 || (strcmp(name, anchor.dir) != 0 && stat(name, &named) == 0 &&
+                                  named.st_dev == held.st_dev && named.st_ino == held.st_ino);
+}
+
+void anchor_release(void)
+{
+    close(anchor.fd);
+    anchor.dir_size = 0;
 }
 
 const char *anchor_link(pid_t process, char link[ANCHOR_LINK_SIZE])

@@ -11,6 +11,7 @@
 #define BASE_ANCHOR_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <sys/types.h>
 
 enum { ANCHOR_LINK_SIZE = 48 };
@@ -20,6 +21,10 @@ enum { ANCHOR_LINK_SIZE = 48 };
 int anchor_hold(const char *dir);
 /* Like anchor_hold(), for a directory that is already open. Takes ownership of @opened. */
 void anchor_take(const char *dir, int opened);
+/* Returns true if the anchored directory has been renamed or deleted. */
+bool anchor_was_renamed(void);
+/* Undoes anchor_hold() or anchor_take(), in a process without threads. */
+void anchor_release(void);
 /* Anchors @dir in the directory that @process holds, for as long as that process runs. */
 void anchor_share(const char *dir, pid_t process);
 /* Returns @link: the path in /proc of the directory that @process holds. */

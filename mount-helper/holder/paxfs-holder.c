@@ -153,6 +153,15 @@ static int inherit_state_dir(const char *state_dir)
     return holder_lock_take(name);
 }
 
+/* Returns true if the state directory was renamed, and another state was put in its place. */
+static bool is_replaced(const char *state_dir)
+{
+    char config[PATH_MAX];
+    return anchor_was_renamed() &&
+           snprintf(config, sizeof config, "%s/config", state_dir) < (int)sizeof config &&
+           access(config, F_OK) == 0;
+}
+
 static int start_daemon(struct holder *h)
 {
     int ends[2];
@@ -436,6 +445,12 @@ static int run(struct holder *h)
         if (!should_restart(h, status))
             return exit_like_daemon(status);
         log_warning("daemon_ended", status);
+        /* Whoever replaces the state of a killed daemon expects the next one to use the new state.
+         * After a planned exit, such as that of a compaction, the work continues in the old one. */
+        if (WIFSIGNALED(status) && h->state_dir && is_replaced(h->state_dir)) {
+            anchor_release();
+            h->has_lock = false;
+        }
         manager_notify(
             "STATUS=paxfsd exited and was restarted; see the warnings in this unit's journal");
         if (h->failures > 1)

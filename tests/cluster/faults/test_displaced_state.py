@@ -77,7 +77,7 @@ def a_small_filesystem_over_one_state_directory_leaves_the_capacity_alone(c):
         check(os.listdir(c.state(3)) == [], "the daemon has written to the cover")
 
 
-def work_beside(c, other):
+def work_beside(c, other, crashes):
     """Makes the daemon use each kind of its files while @other is at their path. Returns the last data."""
     def status():
         return c.status(1) or {}
@@ -87,9 +87,10 @@ def work_beside(c, other):
     for _ in range(24): # new segments, and checkpoints
         store(c.mnt(1, "file"), os.urandom(2 * MIB))
     paxfs("compact", "--state", c.state(1), expect=0)
-    pid = c.pid(1)
-    os.kill(pid, signal.SIGKILL)
-    wait_until(lambda: status().get("node", {}).get("pid", pid) != pid and status()["mount"], 20, "the next daemon")
+    if crashes:
+        pid = c.pid(1)
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: status().get("node", {}).get("pid", pid) != pid and status()["mount"], 20, "the next daemon")
     store(c.mnt(1, "file"), data := os.urandom(MIB))
     paxfs("stop", "--state", c.state(1), expect=0)
     check(listing(other) == before, "the other directory has changed: %s" % (set(listing(other)) ^ set(before)))
@@ -110,7 +111,7 @@ def a_host_that_is_covered_by_a_copy_of_its_state_writes_only_to_the_original(c)
     run("cp", "-a", c.state(1), copy, expect=None) # a temporary file can vanish
     run("mount", "--bind", copy, c.state(1))
     try:
-        data = work_beside(c, copy)
+        data = work_beside(c, copy, crashes=True)
     finally:
         run("umount", "--lazy", c.state(1))
     check_has_everything(c, data)
@@ -121,7 +122,7 @@ def a_host_whose_state_directory_is_replaced_by_a_copy_writes_only_to_the_origin
     moved = c.state(1) + ".moved"
     os.rename(c.state(1), moved)
     run("cp", "-a", moved, c.state(1), expect=None)
-    data = work_beside(c, c.state(1))
+    data = work_beside(c, c.state(1), crashes=False) # the next daemon would use the copy (test_copies.py)
     shutil.rmtree(c.state(1))
     os.rename(moved, c.state(1))
     check_has_everything(c, data)
