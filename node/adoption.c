@@ -111,8 +111,10 @@ static const char *follow_daemon(const char *state_dir, char real[PATH_MAX])
         return state_dir;
     int dir = open(ANCHORED(real), O_PATH | O_DIRECTORY); /* the holder inherits it */
     snprintf(number, sizeof number, "%d", dir);
-    if (dir >= 0)
+    if (dir >= 0) {
         setenv(HOLDER_DISPLACED_VARIABLE, number, 1);
+        anchor_take(real, dup(dir)); /* the path through the daemon's descriptor ends with it */
+    }
     return real;
 }
 
