@@ -86,3 +86,37 @@ def a_restart_of_the_service_under_a_cover_keeps_the_state_the_mount_and_the_sup
         check(machine.run("cat /srv/shared/file").output == "before\nafter\n" * 2, "a change is lost")
         machine.run("paxfs stop && " + EMPTY + " && systemctl start paxfsd")
         check(service(machine, "ActiveState") == ["inactive"], "the unit starts without a state or a daemon")
+
+
+@test(needs=package, limit=900)
+def the_directory_that_a_state_has_left_for_a_new_disk_does_not_start(package):
+    with cluster(1, package, "archive/install") as (machine,):
+        succeeds(machine, "paxfs-uninstall && " + COPY + " && archive/install && echo kept >/srv/shared/file")
+        warns(machine, "paxfs-uninstall && " + UNCOVER + " && archive/install", advice="Mount its disk")
+        machine.run("! pgrep -x paxfsd")
+        succeeds(machine, "mount --bind /copy /var/lib/paxfs && archive/install && grep kept /srv/shared/file")
+
+
+@test(needs=package, limit=900)
+def a_removal_that_cannot_write_its_list_lets_no_copy_start(package):
+    with cluster(1, package, "dpkg -i paxfs.deb") as (machine,):
+        printed = machine.run(COPY + " && mount -o bind,ro /var/lib/misc /var/lib/misc && dpkg -r paxfs").output
+        machine.run("umount /var/lib/misc && dpkg -i paxfs.deb && ! pgrep -x paxfsd", timeout=240)
+        check("not a copy" in printed, printed)
+
+
+@test(needs=package, limit=900)
+def the_disk_of_a_purged_sole_member_can_be_retired(package):
+    disk = "mkdir /disk /var/lib/paxfs && mount --bind /disk /var/lib/paxfs"
+    with cluster(1, package, disk + " && archive/install") as (machine,):
+        succeeds(machine, "paxfs-uninstall --purge && " + UNCOVER + " && archive/install")
+
+
+@test(needs=package, limit=900)
+def an_inherited_file_named_lock_does_not_displace_a_daemon(package):
+    with cluster(1, package, "archive/install") as (machine,):
+        machine.run("paxfs stop && mkdir /run/guard && "
+                    "systemd-run flock /run/guard/lock paxfsd --state /var/lib/paxfs --foreground")
+        wait_until(machine.daemon, 30, "the daemon starts")
+        machine.run("paxfs status --wait 50; ls -l /proc/%d/fd | grep /run/guard/lock" % machine.daemon(), timeout=120)
+        succeeds(machine, "archive/install && paxfs-uninstall && archive/install && pgrep -x paxfsd")
