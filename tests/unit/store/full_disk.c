@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <dlfcn.h>
 #include <errno.h>
-#include <sys/statvfs.h>
+#include <sys/vfs.h>
 
 #include "base/level.h"
 #include "fs/store/records/journal.h"
@@ -26,9 +26,9 @@ int __wrap_mdb_txn_commit(MDB_txn *txn) // NOLINT(cert-dcl51-cpp)
     return __real_mdb_txn_commit(txn);
 }
 
-int statvfs(const char *path, struct statvfs *disk)
+int statfs(const char *path, struct statfs *disk)
 {
-    typeof(&statvfs) real = dlsym(RTLD_NEXT, "statvfs");
+    typeof(&statfs) real = dlsym(RTLD_NEXT, "statfs");
     int rc = real(path, disk);
     if (is_full)
         disk->f_bavail = 0;
