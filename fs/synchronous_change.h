@@ -17,6 +17,9 @@ struct claimer_inodes {
     bool has_names; /* the change adds or removes names */
     /* It changes only the file inos[0], which is claimed without its directory inos[1]. */
     bool is_single;
+    /* The generation, open or ended, that last claimed the directory of the change. It is 0 if
+     * there is none, or if a further claim would adopt a file of the change. */
+    uint64_t dir_generation;
 };
 
 struct synchronous_change {

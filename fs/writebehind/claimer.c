@@ -15,6 +15,10 @@
 
 /* The claim of a file takes a slot and helps no other file, so short files get none. */
 enum { CHANGES_TO_CLAIM = 2, WRITES_TO_CLAIM = 8 };
+/* Hard links and O_DSYNC writes are synchronous even in a claimed directory. They repeat its claim
+ * only rarely, to adopt unparented files: a write to such a file does not reveal its directory.
+ * 500 links take 508 slots, against 750 with CHANGES_TO_CLAIM. */
+enum { COVERED_CHANGES_TO_CLAIM = 64 };
 /* While another host recalls new files, their claims and recalls add at most a tenth to the slots.
  */
 enum { WRITES_TO_CLAIM_CONTENDED = 32 };
@@ -268,17 +272,22 @@ static void claim(struct claimer *c, struct claimer_directory *d, uint64_t now_n
                   struct claimer_effects *out)
 {
     d->changes = 0;
+    d->covered = 0;
     request_claim(c, d->dir, d->cookie, now_ns, out);
 }
 
-static void consider_claim(struct claimer *c, uint64_t dir, uint64_t now_ns,
-                           struct claimer_effects *out)
+static void consider_claim(struct claimer *c, uint64_t dir, uint64_t dir_generation,
+                           uint64_t now_ns, struct claimer_effects *out)
 {
     if (dir == FS_ROOT_INO)
         return;
     struct claimer_directory *d = directory_of(c, dir);
-    if (++d->changes >= CHANGES_TO_CLAIM && !c->claiming && may_claim(c, now_ns) &&
-        !is_paused(c, dir, now_ns))
+    bool is_covered = claimer_has_generation(c) && dir_generation == c->generation.number;
+    if (is_covered) /* otherwise the host would yield and claim again every CLAIMER_IDLE_NS */
+        c->active_ns = now_ns;
+    bool is_due =
+        is_covered ? ++d->covered >= COVERED_CHANGES_TO_CLAIM : ++d->changes >= CHANGES_TO_CLAIM;
+    if (is_due && !c->claiming && may_claim(c, now_ns) && !is_paused(c, dir, now_ns))
         claim(c, d, now_ns, out);
 }
 
@@ -512,5 +521,5 @@ void claimer_end(struct claimer *c, struct synchronous_change *change, uint64_t 
     DL_DELETE(c->synchronous, change);
     change->is_registered = false;
     if (dir)
-        consider_claim(c, dir, now_ns, out);
+        consider_claim(c, dir, change->inodes.dir_generation, now_ns, out);
 }

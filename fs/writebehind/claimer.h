@@ -106,7 +106,8 @@ struct claimer {
     struct claimer_directory {
         uint64_t dir;
         uint64_t cookie;  /* where the next claim continues its search for unparented files */
-        uint32_t changes; /* synchronous changes since the last claim */
+        uint32_t changes; /* synchronous changes since the last claim that a claim could help */
+        uint32_t covered; /* the other synchronous changes since the last claim */
         struct claimer_pause pause;
     } directories[CLAIMER_DIRECTORIES + 1]; /* the last entry is the root's */
 

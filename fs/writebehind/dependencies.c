@@ -57,6 +57,23 @@ static bool is_typical_of_walk(const struct fs_command *c)
            c->op == FS_REMOVEXATTR || (c->op == FS_SETATTR && !(c->set & FS_SET_SIZE));
 }
 
+/* The generation that last claimed the directory of @place. 0: there is none, or the file has its
+ * own claim from another generation. */
+static uint64_t covering_generation(const struct store *s, MDB_txn *txn,
+                                    const struct claim_place *place)
+{
+    bool is_covered = place->holder == place->dir || has_directory(s, txn, place->dir, place->term);
+    return is_covered ? place->term : 0;
+}
+
+/* @ino has a name in a directory of @generation, and a further claim there would adopt it. */
+static bool is_adoptable(const struct store *s, MDB_txn *txn, uint64_t ino, uint64_t generation)
+{
+    struct inode inode;
+    return inode_read(s, txn, ino, &inode) == 0 &&
+           (inode_is_stray(&inode) || (inode_has_own_claim(&inode) && inode.claim != generation));
+}
+
 struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
                                       const struct fs_command *c, uint64_t generation)
 {
@@ -75,8 +92,10 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
         d.is_claimed &= rc == 0 && place.term == generation;
         d.inodes.inos[2 * i] = ino;
         d.inodes.inos[2 * i + 1] = rc ? 0 : place.dir;
-        if (rc == 0 && (d.dir == 0 || (has_source && !d.is_claimed)))
+        if (rc == 0 && (d.dir == 0 || (has_source && !d.is_claimed))) {
             d.dir = place.dir;
+            d.inodes.dir_generation = covering_generation(s, txn, &place);
+        }
         if (i == 0 && d.is_claimed && place.holder != place.dir)
             d.inodes.is_single = !has_directory(s, txn, place.dir, generation);
     }
@@ -93,6 +112,9 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
         struct dirent entry;
         if (t->is_hidden && t->size > 0 && dirent_get(s, txn, &name, &entry) == 0)
             behind[i] = entry.ino;
+        if (behind[i] && t->parent == d.dir &&
+            is_adoptable(s, txn, behind[i], d.inodes.dir_generation))
+            d.inodes.dir_generation = 0;
     }
     if (is_typical_of_walk(c))
         d.visited = c->op == FS_RMDIR ? behind[0] : d.dir;

@@ -68,6 +68,59 @@ Test(claimer, continues_the_scan_for_unparented_files_while_changes_are_synchron
     }
 }
 
+/* Makes a synchronous change in DIR, which @generation has claimed. Returns true if the claimer
+ * requests another claim. */
+static bool claims_after_change_under(uint64_t generation)
+{
+    const struct claimer_inodes covered = {.inos = {7, DIR}, .dir_generation = generation};
+    struct synchronous_change change;
+    out.count = 0;
+    (void)claimer_begin(&c, &change, &covered);
+    claimer_end(&c, &change, DIR, now_ns, &out);
+    if (out.count > 0)
+        claimer_on_claimed(&c, 0, now_ns);
+    return out.count > 0;
+}
+
+Test(claimer, rarely_repeats_a_claim_for_changes_that_it_covers)
+{
+    applied((struct claimer_generation){.number = 3});
+    int claims = 0;
+    for (int i = 0; i < 640; i++)
+        claims += claims_after_change_under(3);
+    cr_expect_eq(claims, 10);
+    cr_expect_not(claims_after_change_under(3) || claims_after_change_in(DIR, 3));
+    cr_expect_not(claims_after_change_under(3));
+    cr_expect(claims_after_change_in(DIR, 3), "after the second change of an unparented file");
+}
+
+Test(claimer, claims_a_directory_again_after_the_end_of_its_generation)
+{
+    applied((struct claimer_generation){.number = 3});
+    cr_expect_not(claims_after_change_under(3));
+    applied((struct claimer_generation){.number = 3, .is_over = true});
+    cr_expect_not(claims_after_change_under(3));
+    cr_expect(claims_after_change_under(3));
+    applied((struct claimer_generation){.number = 4});
+    cr_expect_not(claims_after_change_under(3));
+    cr_expect(claims_after_change_under(3), "the next generation lacks the directory");
+}
+
+Test(claimer, keeps_its_generation_while_it_makes_synchronous_changes_there)
+{
+    const struct claimer_generation generation = {.number = 3};
+    applied(generation);
+    for (int i = 0; i < 5; i++) {
+        now_ns += CLAIMER_IDLE_NS - 1;
+        applied(generation);
+        cr_assert_eq(out.count, 0);
+        cr_assert_not(claims_after_change_under(3));
+    }
+    now_ns += CLAIMER_IDLE_NS;
+    applied(generation);
+    cr_expect(out.count == 1 && out.all[0].kind == CLAIMER_YIELD);
+}
+
 /* [pause] Recalls DIR, and returns the seconds until it is claimed again. */
 static uint64_t pause_s(uint64_t generation)
 {
@@ -201,7 +254,8 @@ Test(claimer, buffers_no_change_of_an_inode_with_a_synchronous_change_in_flight)
     struct synchronous_change change;
     begin_with(2);
     cr_expect_eq(claimer_begin(&c, &change, &inodes).number, 2);
-    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){.inos = {8, DIR}}), CLAIMER_WAIT);
+    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){.inos = {8, DIR}}),
+                 CLAIMER_WAIT);
     cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){.inos = {8, OTHER}}),
                  CLAIMER_WRITE_BEHIND);
     claimer_end(&c, &change, 0, now_ns, &out);

@@ -2,7 +2,6 @@
 
 #include <criterion/criterion.h>
 
-
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/reader.h"
@@ -154,4 +153,46 @@ Test(dependencies, a_rename_counts_for_its_target_only_from_level_15_on)
         cr_assert_eq(op_claim(&f, dir).error, 0);
         cr_expect_eq(find(c, generation).dir, level < LEVEL_FILE_CLAIMS ? dir : other);
     }
+}
+
+/* As for a durable change, which is examined without regard to claims. */
+static uint64_t dir_generation(struct fs_command c)
+{
+    return find(c, 0).inodes.dir_generation;
+}
+
+Test(dependencies, name_the_generation_of_the_directory_unless_a_claim_would_adopt_the_file)
+{
+    const struct fs_command link = {
+        .op = FS_LINK, .ino = file, .parent = other, .name = "g", .name_size = 1};
+    const struct fs_command unlink = {.op = FS_UNLINK, .parent = dir, .name = "f", .name_size = 1};
+    cr_expect_eq(dir_generation((struct fs_command){.op = FS_WRITE, .ino = file}), generation);
+    cr_expect_eq(dir_generation(link), 0);
+    cr_assert_eq(op_claim(&f, other).error, 0);
+    cr_expect_eq(dir_generation(link), generation);
+    cr_assert_eq(op_link(&f, file, other, "g").error, 0);
+    cr_expect_eq(dir_generation(unlink), generation, "no claim adopts a file with two names");
+    cr_assert_eq(op_unlink(&f, other, "g").error, 0);
+    cr_expect_eq(dir_generation(unlink), 0);
+    cr_expect_eq(dir_generation(link), generation, "a claim of the target would not adopt it");
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_expect_eq(dir_generation(unlink), generation);
+}
+
+Test(dependencies, name_no_generation_for_a_file_whose_own_claim_has_ended)
+{
+    const struct fs_command write = {.op = FS_WRITE, .ino = file};
+    const struct fs_command unlink = {.op = FS_UNLINK, .parent = dir, .name = "f", .name_size = 1};
+    cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
+    store_fixture_require(&f, LEVEL_FILE_CLAIMS);
+    cr_assert_eq(op_claim(&f, file).error, 0);
+    cr_expect_eq(dir_generation(write), 0, "the directory is not claimed");
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_expect(dir_generation(write) == generation && dir_generation(unlink) == generation);
+
+    cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
+    const struct fs_command skipping = {.op = FS_CLAIM, .ino = dir, .offset = INT64_MAX};
+    cr_assert_eq(store_fixture_apply(&f, &skipping).error, 0);
+    cr_expect_eq(dir_generation((struct fs_command){.op = FS_SETATTR, .ino = dir}), generation);
+    cr_expect(dir_generation(write) == 0 && dir_generation(unlink) == 0);
 }
