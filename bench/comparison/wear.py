@@ -92,6 +92,10 @@ def deliver_mails(mounts: Sequence[Path]) -> Iterator[Step]:
     yield deliver
 
 
+def link_files(mounts: Sequence[Path]) -> Iterator[Step]:
+    yield lambda number: os.link(mounts[0] / f"packages/{number}", mounts[0] / f"environment/{number}")
+
+
 def write_pages(mounts: Sequence[Path]) -> Iterator[Step]:
     choose = partial(random.Random(0).randrange, 0, SCATTERED_MIB * MIB, PAGE)
     fd = os.open(mounts[0] / "random/file", os.O_WRONLY)
@@ -115,9 +119,12 @@ BUSY = {
     "replace": Load("10 replacements of a small file per second", 10, replace_file),
     "deliver": Load("10 mail deliveries per second", 10, deliver_mails),
     "insert": Load("One SQLite insert per second", 1, insert_rows),
+    "link": Load("20 hard links per second", 20, link_files),
     "random": Load("100 random writes of 4 KiB per second", 100, write_pages),
 }
 LOADS = {"idle": "Idle"} | {row: load.label for row, load in BUSY.items()}
+LARGE = {"link", "random"} # their files are made just before them
+LINK_ROWS = {"link-own": "The host that makes the link", "link-other": "Each other host"}
 
 
 class Meter:
@@ -127,9 +134,10 @@ class Meter:
         self.system, self.window_s, self.rest_s = system, window_s, rest_s
         self.disks = Disks(system)
         self.version = start_system(system)
-        self.mounts = [system.mount(host) for host in system.clients()]
+        self.clients = system.clients()
+        self.mounts = [system.mount(host) for host in self.clients]
         self.age()
-        for name in "status", "mail/tmp", "mail/new":
+        for name in "status", "mail/tmp", "mail/new", "packages", "environment":
             (self.mounts[0] / name).mkdir(parents=True)
         for name in "sqlite/db", "random/file", *(name for names in LOGS.values() for name in names):
             (self.mounts[0] / name).parent.mkdir(exist_ok=True)
@@ -171,8 +179,23 @@ class Meter:
         self.rest()
         return self.disks.rates(before, seconds), pace
 
+    def prepare(self, row: str) -> None:
+        """The loads with many files or a large one come last, because a larger store raises the cost of the others."""
+        if row == "link":
+            for number in range(round(self.window_s * BUSY[row].per_second)):
+                (self.mounts[0] / f"packages/{number}").write_bytes(b"%99d\n" % number)
+        else:
+            fill(self.mounts[0] / "random/file", os.urandom(MIB), SCATTERED_MIB)
+        self.rest()
+
+    def link_cells(self, rates: Sequence[float]) -> dict[str, str]:
+        """The KiB per link. A local filesystem has no other hosts."""
+        others = [rate / BUSY["link"].per_second / 1024 for rate in rates]
+        own = others.pop(HOSTS.index(self.clients[0]) if isinstance(self.system, Replicated) else 0)
+        return {"link-own": figure(own), "link-other": figure(sum(others) / len(others)) if others else "-"}
+
     def measure(self, rows: Sequence[str]) -> dict[str, str]:
-        """Return the cells of the table."""
+        """Return the cells of the tables."""
         cells = {}
 
         def record(row: str, rates: Sequence[float], pace: float = 1) -> None:
@@ -181,15 +204,17 @@ class Meter:
             cells[row] += f" at {pace:.0%} of the pace" if pace < 0.9 else ""
             log(f"{row:14} {self.system.name:10} {cells[row]}")
 
-        if set(rows) != {"random"}:
+        if set(rows) - LARGE:
             self.rest()
         if "idle" in rows:
             record("idle", self.idle_rates())
         for row in filter(rows.__contains__, BUSY):
-            if row == "random": # the last row, because a larger store raises the cost of the others
-                fill(self.mounts[0] / "random/file", os.urandom(MIB), SCATTERED_MIB)
-                self.rest()
-            record(row, *self.busy_rates(BUSY[row]))
+            if row in LARGE:
+                self.prepare(row)
+            rates, pace = self.busy_rates(BUSY[row])
+            record(row, rates, pace)
+            if row == "link":
+                cells.update(self.link_cells(rates))
         self.check_logs(rows)
         self.system.await_replication()
         return cells
@@ -208,7 +233,7 @@ def compare_wear(top: Path, systems: Sequence[System], options: argparse.Namespa
 
     network = Network(top, options.bandwidth)
     measured_ms = network.set_round_trip(options.round_trips[0])
-    limit_s = (len(options.workloads) + 3) * (options.wear + options.rest + 300)
+    limit_s = (len(options.workloads) + 4) * (options.wear + options.rest + 300)
     columns, notes = [], []
     for system, task in [(system, Task(partial(measure, system), limit_s)) for system in systems]:
         try:
@@ -220,7 +245,12 @@ def compare_wear(top: Path, systems: Sequence[System], options: argparse.Namespa
     print_header("GB written to each host's disk per day", *(system.name for system in systems))
     for row in filter(options.workloads.__contains__, LOADS):
         print_row(LOADS[row], *(cells.get(row, "FAILED") for cells in columns))
-    print("\n- The mean of the hosts. Parentheses give the busiest host, if it has written 15 % more.")
+    if "link" in options.workloads:
+        print()
+        print_header("KiB written per hard link", *(system.name for system in systems))
+        for row, label in LINK_ROWS.items():
+            print_row(label, *(cells.get(row, "FAILED") for cells in columns))
+    print("\n- GB per day are the mean of the hosts. Parentheses give the busiest host, if it has written 15 % more.")
     print(f"- Each load ran for {options.wear:g} s, and later writes were counted for at least "
           f"{options.rest:g} s. Round trip: {measured_ms:.2f} ms.", *notes, sep="\n", flush=True)
     return int(not all(columns))
