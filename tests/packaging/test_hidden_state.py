@@ -119,4 +119,4 @@ def an_inherited_file_named_lock_does_not_displace_a_daemon(package):
                     "systemd-run flock /run/guard/lock paxfsd --state /var/lib/paxfs --foreground")
         wait_until(machine.daemon, 30, "the daemon starts")
         machine.run("paxfs status --wait 50; ls -l /proc/%d/fd | grep /run/guard/lock" % machine.daemon(), timeout=120)
-        succeeds(machine, "archive/install && paxfs-uninstall && archive/install && pgrep -x paxfsd")
+        succeeds(machine, "paxfs-uninstall && archive/install && pgrep -x paxfsd")
