@@ -41,6 +41,7 @@ enum wait_reason {
     WAIT_ABANDONED,   /* an unlock, for the end of the changes whose callers have gone */
     WAIT_LOCK_WRITER, /* behind an exclusive request (fs/fuse/locks/lock_yield.h) */
     WAIT_LOCK_TURN,   /* behind other lock commands for the file (fs/fuse/lock_queue.h) */
+    WAIT_DATABASE,    /* until another host closes a database (fs/fuse/sqlite/turns.h) */
     WAIT_LOCK,        /* until another owner releases a lock */
 };
 

@@ -50,6 +50,17 @@ struct call_fence {
     _Atomic bool awaits_end; /* it is held until its fence has ended */
 };
 
+typedef void lock_complete_fn(struct request *request, int error, const struct fs_outcome *outcome);
+
+/* The state of a lock request in fs/fuse/sqlite/turns.h. */
+struct call_turn {
+    lock_complete_fn *complete; /* of the lock's command; NULL: the request takes no turns */
+    uint64_t until_ns;          /* the end of its wait */
+    uint64_t opening_ns;        /* since when other hosts seem to be opening the database; or 0 */
+    bool has_yielded;           /* it has met another host that uses the database */
+    bool is_retry;              /* its descriptor has just been refused, so it must not wait */
+};
+
 struct call {
     struct request request;
     struct frontend *frontend;
@@ -108,8 +119,9 @@ struct call {
             struct call *change;  /* that follows this PID lock or probe; this call owns it */
             verdict_fn *on_verdict; /* receives `change` */
             char unit[LOCK_UNIT_SIZE];
+            struct call_turn turn;
             bool cancelling;
-            bool awaits_local; /* it is queued only on this host (fs/fuse/sqlite/locks.h) */
+            bool awaits_local; /* it is queued only on this host (fs/fuse/sqlite/) */
             bool is_memorys; /* refused while another host has it (fs/fuse/locks/host_memory.h) */
             uint64_t log;    /* the file that is written under it; 0: none */
             bool is_repeat;  /* a former daemon asked for it too */

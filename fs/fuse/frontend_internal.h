@@ -138,6 +138,9 @@ struct sqlite_state {
     _Atomic uint64_t expiry_slot; /* the highest one proposed to end this host's session */
     struct opener *openers;       /* under calls.lock */
     uint64_t inherited_handle;    /* the last handle number of the previous daemons */
+    /* fs/fuse/sqlite/turns.h; under calls.lock. */
+    struct call *awaiting_turn; /* linked by `later` */
+    struct contender *contenders;
 };
 
 /* The latest names with a suffix of SQLite, by inode number (fs/fuse/locks/database_guard.h). */

@@ -125,8 +125,8 @@ static void explain_claimed(const struct waits *w, const struct frontend_wait *w
         t = claims_find(&claims, wait->generation);
     const char *host = t ? roster_name(w->host, t->node) : NULL;
     struct fs_attr attr;
-    bool is_file = t && t->wanted && store_getattr(w->reader, t->wanted, &attr) == 0 &&
-                   S_ISREG(attr.mode);
+    bool is_file =
+        t && t->wanted && store_getattr(w->reader, t->wanted, &attr) == 0 && S_ISREG(attr.mode);
     say(c, "claimed", "%s to yield its claim on the %s", host ? host : "another host",
         is_file ? "file" : "directory");
 }
@@ -232,6 +232,9 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
     case WAIT_LOCK_WRITER:
         say(c, "lock", "an earlier request for an exclusive lock");
         break;
+    case WAIT_DATABASE:
+        say(c, "lock", "another host to close this SQLite database; see %s", COMMAND("locks"));
+        break;
     case WAIT_LOCK_TURN:
         if (!explain_standstill(h, c))
             say(c, "lock", "earlier lock requests of this host for the same file");
@@ -272,8 +275,7 @@ static void pack_wait(struct buffer *b, struct host *h, struct waits *w,
     else
         pack_key_text(b, "path", NULL);
     pack_key_u64(b, "pid", (uint64_t)wait->thread);
-    pack_key_u64(b, "age_ms",
-                 now_ns > wait->since_ns ? (now_ns - wait->since_ns) / NS_PER_MS : 0);
+    pack_key_u64(b, "age_ms", now_ns > wait->since_ns ? (now_ns - wait->since_ns) / NS_PER_MS : 0);
     pack_key_text(b, "cause", cause.code);
     pack_key_text(b, "waits_for", cause.text);
     pack_text(b, "slot");

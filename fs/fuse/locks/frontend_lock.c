@@ -27,6 +27,7 @@
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/sqlite/locks.h"
+#include "fs/fuse/sqlite/turns.h"
 #include "fs/store/read/lock_query.h"
 
 #define TRY_NS_MAX (1500 * NS_PER_MS) /* until a lock that may be closed is taken for held */
@@ -258,6 +259,12 @@ static void reply_granted(struct call *c, const struct fs_outcome *refresh)
 static void end_lock(struct call *c, int error, uint64_t epoch)
 {
     bool guards_data = !c->u.lock.change && !(c->u.lock.as.flags & FS_LOCK_PROBE);
+    if (sqlite_turns_must_yield(c, error)) {
+        if (!error)
+            order_lock(c->frontend, FS_UNLOCK, c->u.lock.ino, &c->u.lock.as, on_given_back);
+        sqlite_turns_wait(c);
+        return;
+    }
     error = record_verdict(c, error, epoch);
     if (error) {
         if (call_claim(c))
@@ -331,7 +338,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
         call_discard(c, ENOLCK);
     else if (!call_wait(c))
         locked_answer(f->locked, key, 0);
-    else if (sqlite_locks_admit(encode_lock(c)))
+    else if (sqlite_locks_admit(encode_lock(c)) && sqlite_turns_admit(c))
         lock_yield_submit(c, &worker_self()->look);
 }
 
@@ -479,6 +486,7 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     close_file(f, ino, file->fh, file->flags);
     fencing_on_close(f, ino, 0, file->fh);
     sqlite_locks_on_release(f, ino, file->fh);
+    sqlite_turns_on_release(f, file->fh);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
     const struct fs_lock lock = {.handle = file->fh, .id = call_number(f)};
     unlock(fuse, FS_LOCK_DROP, ino, &lock, may_be_held);
@@ -599,7 +607,7 @@ static struct call *unqueue_call(struct frontend *f, uint64_t id, uint64_t *epoc
 {
     LOCK_UNTIL_RETURN(&f->calls);
     struct call *c = find_lock_call(f->calls.queued, id);
-    if (!c)
+    if (!c || c->u.lock.awaits_local)
         return NULL;
     *epoch = c->u.lock.epoch;
     c->u.lock.epoch = 0;

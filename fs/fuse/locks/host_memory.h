@@ -6,7 +6,7 @@
  *
  * The file therefore belongs to the first host that opens it. Each process holds a shared fcntl or
  * OFD lock on one particular byte while it maps the file. Other hosts get EAGAIN for that lock;
- * SQLite then reports a locked database and waits.
+ * SQLite normally waits before it gets that far (fs/fuse/sqlite/turns.h).
  *
  * SQLite writes FILE-wal, and LMDB its data file, without locking them. A host that has lost its
  * locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. Below LEVEL_SEVENTH,

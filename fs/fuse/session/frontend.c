@@ -39,6 +39,7 @@
 #include "fs/fuse/session/overdue.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/sqlite/locks.h"
+#include "fs/fuse/sqlite/turns.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -55,6 +56,7 @@ static void frontend_free(struct frontend *f)
         locks_end(f);
     locked_free(f->locked);
     sqlite_locks_deinit(f);
+    sqlite_turns_deinit(f);
     sqlite_frames_free(f->sqlite.frames);
     pseudo_free_texts(&f->pseudo);
     notify_free(f->inodes.notify);
@@ -465,6 +467,7 @@ bool frontend_stop(struct frontend *f)
     calls_fail(&f->calls, 0, 0);
     lock_yield_tick(f);
     sqlite_locks_wake(f);
+    sqlite_turns_tick(f);
     sqlite_frames_stop(f);
     fencing_stop(f);
     outage_stop(f);
@@ -601,6 +604,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     locks_interrupt(f);
     lock_yield_tick(f);
     sqlite_locks_wake(f);
+    sqlite_turns_tick(f);
     pid_locks_tick(f);
     closes_tick(f);
     if (fencing_tick(f))

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+enum { PENDING = SQLITE_MAIN_LOCK_FIRST, RESERVED, SHARED };
+
 size_t sqlite_main_name_size(const char *name)
 {
     const char *suffix = strrchr(name, '-');
@@ -18,10 +20,16 @@ bool sqlite_is_main_lock(const struct fs_lock *l)
 
 uint8_t sqlite_main_parts(const struct fs_lock *l)
 {
-    enum { PENDING = SQLITE_MAIN_LOCK_FIRST, RESERVED, SHARED };
     return (uint8_t)((l->start <= PENDING && l->end >= PENDING) |
                      (l->start <= RESERVED && l->end >= RESERVED) << 1 |
                      (l->start <= SQLITE_MAIN_LOCK_LAST && l->end >= SHARED) << 2);
+}
+
+bool sqlite_is_first_lock(const struct fs_lock *l)
+{
+    return !(l->flags & (FS_LOCK_EXCLUSIVE | FS_LOCK_FLOCK | FS_LOCK_WAIT)) &&
+           ((l->start == PENDING && l->end == PENDING) ||
+            (l->start == SHARED && l->end == SQLITE_MAIN_LOCK_LAST));
 }
 
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
@@ -31,6 +39,14 @@ uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
         return 0;
     uint32_t stored = (uint32_t)bytes[sizeof magic] << 8 | bytes[sizeof magic + 1];
     return stored == 1 ? SQLITE_PAGE_MAX : stored;
+}
+
+enum sqlite_journal sqlite_journal_mode(const uint8_t *bytes, size_t size)
+{
+    enum { READ_VERSION_OFFSET = 19, WAL_VERSION = 2 };
+    if (sqlite_page_size(bytes, size) == 0)
+        return SQLITE_JOURNAL_UNKNOWN;
+    return bytes[READ_VERSION_OFFSET] == WAL_VERSION ? SQLITE_JOURNAL_WAL : SQLITE_JOURNAL_ROLLBACK;
 }
 
 uint8_t sqlite_lock_mask(const struct fs_lock *l)

@@ -1,25 +1,42 @@
 #include "fs/fuse/sqlite/main_file.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "fs/fuse/file_data.h"
-#include "fs/fuse/sqlite/format.h"
 
 static bool is_aligned(uint64_t offset)
 {
     return offset % (uint64_t)sysconf(_SC_PAGESIZE) == 0;
 }
 
-bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr)
+/* Returns the number of bytes, which is 0 if this host cannot read them. */
+static size_t read_prefix(struct store_reader *reader, uint64_t ino,
+                          uint8_t prefix[SQLITE_PREFIX_SIZE])
 {
-    if (attr->size == 0 || !is_aligned(attr->size))
-        return false;
     struct found found = {0};
     const struct iovec *first = found.u.data.pieces;
-    uint32_t page_size = 0;
-    if (file_data_read(reader, attr->ino, 0, SQLITE_PREFIX_SIZE, &found) == 0)
-        page_size = sqlite_page_size(first->iov_base, first->iov_len);
+    size_t size = 0;
+    if (file_data_read(reader, ino, 0, SQLITE_PREFIX_SIZE, &found) == 0 && found.u.data.count > 0) {
+        size = first->iov_len;
+        memcpy(prefix, first->iov_base, size);
+    }
     free(found.memory);
+    return size;
+}
+
+bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr)
+{
+    uint8_t prefix[SQLITE_PREFIX_SIZE] = {0};
+    if (attr->size == 0 || !is_aligned(attr->size))
+        return false;
+    uint32_t page_size = sqlite_page_size(prefix, read_prefix(reader, attr->ino, prefix));
     return page_size > 0 && is_aligned(page_size);
+}
+
+enum sqlite_journal sqlite_read_journal_mode(struct store_reader *reader, uint64_t ino)
+{
+    uint8_t prefix[SQLITE_PREFIX_SIZE] = {0};
+    return sqlite_journal_mode(prefix, read_prefix(reader, ino, prefix));
 }

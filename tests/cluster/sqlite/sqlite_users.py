@@ -1,7 +1,7 @@
 """Connections of SQLite, imitations of its locks, and the counters that show which path they take."""
 import contextlib, fcntl, os, re, sqlite3
 
-import trees
+import outages, trees
 from file_changes import range_command
 from harness import wait_until
 
@@ -22,6 +22,22 @@ def slots(c, k, function, *arguments):
     before = int(trees.read(c.mnt(k, ".paxfs", "slot")))
     function(*arguments)
     return int(trees.read(c.mnt(k, ".paxfs", "slot"))) - before
+
+
+def is_waiting(c, k, pid):
+    """Whether the mount delays a request of the process @pid until another host closes a database."""
+    return any(str(pid) in line.split() and "to close this SQLite database" in line
+               for line in outages.paxfs(c, k, "ps").output.splitlines())
+
+
+def await_wait(c, k, pid):
+    wait_until(lambda: is_waiting(c, k, pid), 20, "n%d waits for the database" % k)
+
+
+def await_retries(c, k, seconds=40):
+    """Returns when the busy handler of a program on node @k is running. Its first request has then been refused."""
+    goal = requests(c, k, "setlk") + 25
+    wait_until(lambda: requests(c, k, "setlk") >= goal, seconds, "a program on n%d repeats its request" % k)
 
 
 class User:

@@ -1,7 +1,8 @@
 """SQLite in WAL mode under random faults: no confirmed commit is lost, no query is stale, and the database stays intact.
 
-One host at a time runs a service, which uses fcntl locks, OFD locks or locking_mode=EXCLUSIVE. Each commit takes the
-next number and stores a random token, which the process records outside the mount once the commit has returned.
+One host at a time runs a service, or all hosts take turns. They use fcntl locks, OFD locks or locking_mode=EXCLUSIVE.
+Each commit takes the next number and stores a random token, which the process records outside the mount once the commit
+has returned.
 PAXFS_SEED repeats the random choices, but not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each
 kind occurs once."""
 import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
@@ -167,6 +168,18 @@ def connect(*arguments):
 
 def do(method, *arguments):
     return getattr(client, method)(*arguments)
+
+
+def take_turns(stops, path, guard, index, seed, locking):
+    """Opens and closes the database again and again, while other hosts do the same."""
+    chance = random.Random(seed)
+    while ledger.stops[0] == stops:
+        connect(path, guard, index, chance.random(), locking)
+        client.db.execute("PRAGMA busy_timeout = %d" % chance.choice((0, 200, 60000)))
+        for step in chance.choices(("transaction", "query", "checkpoint", "verify"), (10, 5, 1, 1), k=chance.randint(1, 4)):
+            client.attempt(step)
+        client.close()
+        time.sleep(chance.uniform(0, 0.4))
 
 
 def create(path, page_size):
@@ -362,6 +375,33 @@ def killed_processes(r):
             r.await_commits()
 
 
+def turns(r):
+    """The other hosts already wait when the instance ends. Daemons fail while the hosts take turns."""
+    service, hosts = r.service, r.random.sample(r.c.numbers(), PROCESSES)
+    r.service = r.services.new()
+    r.processes = [r.service.process() for _ in hosts]
+    for index, (k, process) in enumerate(zip(hosts, r.processes)):
+        process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, r.random.random(),
+                      r.random.choice(LOCKINGS))
+    service.end()
+
+    def await_turns():
+        before = ledger.last()
+        r.wait(lambda: min(ledger.latest) > before, "each host has a turn")
+        r.reached["rounds of turns"] += 1
+    await_turns()
+    outages.restart(r.c, r.random.choice(hosts), r.random.choice((signal.SIGKILL, None)))
+    await_turns()
+    with r.random.choice((outages.cut, outages.pause))(r.c, r.random.choice(hosts)):
+        time.sleep(r.random.uniform(0.2, 1.5))
+    await_turns()
+    ledger.stops[0] += 1
+    for process in r.processes:
+        process.result()
+    r.service.end()
+    r.start(r.k)
+
+
 def full_quota(r):
     top = r.c.mnt(r.k, "d")
     with r.load(may_be_full=True):
@@ -436,7 +476,8 @@ def full_filesystem(r):
 
 
 TAKING_FAULTS = cut, pause, break_for_another_host, break_for_the_same_host, cut_and_return
-FAULTS = *TAKING_FAULTS, fence, cut_before_commit, cut_before_query, crashes, short_outage, killed_processes, full_quota
+FAULTS = (*TAKING_FAULTS, fence, cut_before_commit, cut_before_query, crashes, short_outage, killed_processes, full_quota,
+          turns)
 
 
 def check_faults(c, home, faults=FAULTS):
@@ -471,6 +512,12 @@ def commits_survive_faults_with_write_behind(c):
 def commits_survive_faults_without_write_behind(c):
     outages.prepare(c, write_behind=False)
     check_faults(c, 2)
+
+
+@test(limit=LIMIT_S)
+def commits_survive_hosts_that_take_turns(c):
+    outages.prepare(c)
+    check_faults(c, 2, (*TAKING_FAULTS, turns, turns, turns))
 
 
 @test(up=False, limit=LIMIT_S)

@@ -1,0 +1,336 @@
+"""Hosts take turns on a database in WAL mode: the second one waits for as long as its program asks."""
+import contextlib, errno, fcntl, os, signal, sqlite3, time
+
+import light_member, outages, releases, trees
+from file_changes import range_command
+from harness import check, run, test, wait_until
+from services import Services
+from sqlite_programs import Program, use_ofd_locks
+from sqlite_users import OPEN_BYTE, await_retries, await_wait, is_waiting, slots
+
+FIRST, SECOND, THIRD = 2, 3, 1
+PENDING_BYTE, SHARED_RANGE = (1 << 30, 1), ((1 << 30) + 2, 510)
+PATIENT, QUERY = "PRAGMA busy_timeout = 300000", "SELECT id FROM orders"
+
+
+def open_first(c, services, orders, name="db", has_ofd_locks=False, k=FIRST):
+    first = Program(services.new(), c.mnt(k, name), has_ofd_locks).create("wal")
+    first.order(orders)
+    return first
+
+
+def begin_waiter(c, services, k, *statements):
+    waiter = Program(services.new(), c.mnt(k, "db"))
+    waiter.begin(*statements)
+    await_wait(c, k, waiter.process.pid)
+    return waiter
+
+
+def error_of(program):
+    try:
+        program.process.result()
+    except sqlite3.OperationalError as e:
+        return str(e)
+
+
+def query(uri, has_ofd_locks=False):
+    if has_ofd_locks:
+        use_ofd_locks()
+    with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=300)) as db:
+        return db.execute(QUERY).fetchall()
+
+
+def check_long_wait(c, k, has_ofd_locks=False, options=""):
+    orders = []
+    with Services() as services:
+        first, second = open_first(c, services, orders, has_ofd_locks=has_ofd_locks), services.new().process()
+        second.begin(query, "file:%s?%s" % (c.mnt(k, "db"), options), has_ofd_locks)
+        await_wait(c, k, second.pid)
+        first.order(orders)
+        await_retries(c, k)
+        first.order(orders)
+        run("cp", c.mnt(k, "db"), c.mnt(k, "db-wal"), c.node(k))
+        check(query("file:%s/db" % c.node(k)) == orders, "a copy of the files lacks commits")
+        check(not second.has_returned(), "the second host has not waited")
+        first.close()
+        check(second.result() == orders, "the second host misses commits")
+
+
+@test()
+def the_second_host_waits_for_as_long_as_its_busy_timeout_allows(c):
+    check_long_wait(c, SECOND)
+
+
+@test()
+def hosts_with_ofd_locks_take_turns(c):
+    check_long_wait(c, SECOND, has_ofd_locks=True)
+
+
+@test(up=False)
+def a_read_only_connection_on_a_light_member_waits_for_its_turn(c):
+    light_member.up(c)
+    check_long_wait(c, light_member.LIGHT, options="mode=ro")
+
+
+@test()
+def a_waiting_host_does_not_hinder_the_first(c):
+    """The last connection makes its checkpoint only if it gets the exclusive lock. The waiter has no busy timeout."""
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        second = begin_waiter(c, services, SECOND, QUERY)
+        check(second.process.pid not in [lock["pid"] for lock in outages.locks(c, SECOND)], "the waiter holds a lock")
+        neighbor = Program(services.new(), c.mnt(FIRST, "db"))
+        neighbor.order(orders)
+        neighbor.close()
+        first.close()
+        check(second.process.result() == orders, "the second host misses commits")
+        trees.write(c.node(FIRST) + "/db", trees.read(c.mnt(FIRST, "db")))
+        check(query("file:%s/db" % c.node(FIRST)) == orders, "the close has made no checkpoint")
+
+
+@test()
+def only_the_first_request_of_a_statement_waits(c):
+    """SQLite makes about 60 requests in 5 s. If each of them waited, the statement would take 10 minutes."""
+    outages.paxfs(c, 1, "ahead", "off")
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        began = time.monotonic()
+        second = begin_waiter(c, services, SECOND, "PRAGMA busy_timeout = 5000", QUERY)
+        errors = []
+        count = slots(c, SECOND, lambda: errors.append(error_of(second)))
+        check(errors == ["database is locked"], "the second host got %s" % errors)
+        check(time.monotonic() - began >= 15, "the second host has given up early")
+        check(count < 50, "the wait has taken %d slots" % count)
+
+        time.sleep(2.5) # longer than any sleep of SQLite's busy handler
+        second.begin("PRAGMA busy_timeout = 0", QUERY)
+        await_wait(c, SECOND, second.process.pid)
+        first.close()
+        check(second.process.result() == orders, "a later statement has not waited again")
+
+
+@test()
+def a_refusal_needs_a_quorum(c):
+    """The store of a host that is cut off still has the locks of a database that was closed long ago."""
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        second = begin_waiter(c, services, SECOND, QUERY)
+        with outages.cut(c, SECOND):
+            first.close()
+            wait_until(lambda: not is_waiting(c, SECOND, second.process.pid), 30, "the wait for the database ends")
+            check(not second.process.has_returned(), "a host without a quorum has replied")
+        check(second.process.result() == orders, "the second host misses commits")
+
+
+def ignore(*_):
+    pass
+
+
+@test()
+def only_a_fatal_signal_ends_the_wait(c):
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        killed = begin_waiter(c, services, SECOND, PATIENT, QUERY)
+        handling = Program(services.new(), c.mnt(SECOND, "db"))
+        handling.process.call(signal.signal, signal.SIGUSR1, ignore)
+        handling.begin(QUERY)
+        await_wait(c, SECOND, handling.process.pid)
+        os.kill(handling.process.pid, signal.SIGUSR1)
+        killed.process.end()
+        time.sleep(2.5) # a call that waits for a quorum would be interrupted after 2 s
+        first.close()
+        check(handling.process.result() == orders, "the second host misses commits")
+        handling.close()
+        wait_until(lambda: not outages.locks(c, SECOND), 20, "no lock is left")
+
+
+def visit(path, moment, has_ofd_locks):
+    """Returns the times between which this process had the database."""
+    if has_ofd_locks:
+        use_ofd_locks()
+    time.sleep(max(0, moment - time.monotonic()))
+    with contextlib.closing(sqlite3.connect(path, isolation_level=None, timeout=300)) as db:
+        db.execute("INSERT INTO orders VALUES (NULL)")
+        began = time.monotonic()
+        db.execute(QUERY).fetchall()
+        return began, time.monotonic()
+
+
+@test()
+def hosts_that_open_together_follow_each_other(c):
+    rounds = 10
+    with Services() as services:
+        Program(services.new(), c.mnt(FIRST, "db")).create("wal").close()
+        visitors = {k: services.new().process() for k in c.numbers()}
+        for _ in range(rounds):
+            moment = time.monotonic() + 0.1
+            for k, visitor in visitors.items():
+                visitor.begin(visit, c.mnt(k, "db"), moment, k == THIRD)
+            turns = sorted(visitor.result() for visitor in visitors.values())
+            check(all(one[1] < later[0] for one, later in zip(turns, turns[1:])), "two hosts had the database")
+        check(len(query("file:" + c.mnt(FIRST, "db"))) == rounds * len(visitors), "commits are lost")
+
+
+@test()
+def hosts_that_start_together_wait_for_a_long_turn(c):
+    """Each winner keeps the database until the others have begun to use their busy timeouts."""
+    with Services() as services:
+        Program(services.new(), c.mnt(FIRST, "db")).create("wal").close()
+        waiting = {k: Program(services.new(), c.mnt(k, "db")) for k in c.numbers()}
+        for program in waiting.values():
+            program.begin(PATIENT, QUERY)
+        while waiting:
+            returned = lambda: [k for k, program in waiting.items() if program.process.has_returned()]
+            wait_until(returned, 30, "a host gets the database")
+            winner = waiting.pop(returned()[0])
+            winner.process.result()
+            for k in waiting:
+                await_retries(c, k)
+            check(not returned(), "a second host has not waited")
+            winner.close()
+
+
+class Locker:
+    """A process that takes SQLite's locks without using the database."""
+
+    def __init__(self, c, services, k, name="db"):
+        self.process = services.new().process()
+        self.fd = self.process.call(os.open, c.mnt(k, name), os.O_RDWR | os.O_CREAT)
+
+    def begin(self, span, kind=fcntl.F_RDLCK, command=fcntl.F_SETLK):
+        self.process.begin(range_command, self.fd, command, kind, *span)
+        return self.process
+
+
+@test()
+def a_host_yields_to_an_opener_but_not_forever(c):
+    """A reader without write access takes no lock on byte 128 of FILE-shm, and excludes no other host."""
+    with Services() as services:
+        Program(services.new(), c.mnt(FIRST, "db")).create("wal").close()
+        for held, asked in (PENDING_BYTE, PENDING_BYTE), (SHARED_RANGE, PENDING_BYTE), (SHARED_RANGE, SHARED_RANGE):
+            opener, second = Locker(c, services, FIRST), Locker(c, services, SECOND)
+            opener.begin(held).result()
+            await_wait(c, SECOND, second.begin(asked).pid)
+            if asked == PENDING_BYTE:
+                wait_until(lambda: opener.begin(PENDING_BYTE, fcntl.F_WRLCK).errno() == 0, 20, "the waiter has no lock")
+                opener.process.end()
+            second.process.result()
+            check(second.process.pid in [lock["pid"] for lock in outages.locks(c, SECOND)], "the granted lock is gone")
+            for locker in opener, second:
+                locker.process.end()
+
+
+@test()
+def hosts_take_turns_on_an_encrypted_database(c):
+    with Services() as services:
+        trees.write(c.mnt(FIRST, "db"), os.urandom(4096))
+        main, memory = Locker(c, services, FIRST), Locker(c, services, FIRST, "db-shm")
+        second, blocking = Locker(c, services, SECOND), Locker(c, services, THIRD)
+        main.begin(SHARED_RANGE).result()
+        second.begin(PENDING_BYTE).result() # it may have a rollback journal
+        second.begin(PENDING_BYTE, fcntl.F_UNLCK).result()
+        memory.begin((OPEN_BYTE, 1)).result()
+        check(second.begin(PENDING_BYTE).errno() == errno.EAGAIN, "the second host is not refused")
+        check(blocking.begin(PENDING_BYTE, command=fcntl.F_SETLKW).errno() == 0, "F_SETLKW has failed")
+        for locker in blocking, memory, main:
+            locker.process.end()
+        second.begin(PENDING_BYTE).result()
+
+
+@test()
+def hosts_share_a_database_whenever_it_has_a_rollback_journal(c):
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        second = begin_waiter(c, services, SECOND, QUERY)
+        check(first.run(PATIENT, "PRAGMA journal_mode = DELETE") == [("delete",)], "the mode has not changed")
+        check(second.process.result() == orders, "the second host misses commits")
+
+        third = Program(services.new(), c.mnt(THIRD, "db"))
+        for program in first, second, third:
+            check(program.run("BEGIN", QUERY) == orders, "a reader misses commits")
+        for program in first, second, third:
+            program.run("COMMIT")
+        first.run("BEGIN EXCLUSIVE")
+        check(not second.succeeds(QUERY), "an exclusive lock was ignored")
+        first.run("COMMIT")
+
+        check(second.run("PRAGMA journal_mode = WAL") == [("wal",)], "the mode has not changed back")
+        second.order(orders)
+        first.begin(QUERY)
+        await_wait(c, FIRST, first.process.pid)
+        second.close()
+        check(first.process.result() == orders, "the first host misses commits")
+
+
+@test()
+def waiting_hosts_succeed_a_failed_one_in_turn(c):
+    outages.prepare(c)
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        waiting = {k: begin_waiter(c, services, k, PATIENT, QUERY) for k in (SECOND, THIRD)}
+        with outages.cut(c, FIRST):
+            while waiting:
+                returned = lambda: [k for k, program in waiting.items() if program.process.has_returned()]
+                wait_until(returned, 40, "a successor gets the database")
+                successor = waiting.pop(returned()[0])
+                check(successor.process.result() == orders, "a successor misses commits")
+                successor.order(orders)
+                check(not returned(), "two successors have the database")
+                successor.close()
+        c.check_equal()
+        check(not first.succeeds("INSERT INTO orders VALUES (100)"), "the old instance has committed")
+
+
+@test()
+def a_wait_survives_restarts_of_both_daemons(c):
+    outages.need_takeover()
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
+        for k, number in (SECOND, signal.SIGKILL), (SECOND, None), (FIRST, signal.SIGKILL):
+            outages.restart(c, k, number)
+            first.order(orders)
+        await_retries(c, SECOND)
+        outages.restart(c, SECOND, signal.SIGKILL)
+        await_wait(c, SECOND, second.process.pid)
+        first.close()
+        check(second.process.result() == orders, "the second host misses commits")
+
+
+@test()
+def the_end_of_the_mount_ends_the_wait(c):
+    with Services() as services:
+        open_first(c, services, [])
+        second = begin_waiter(c, services, SECOND, QUERY)
+        c.stop(SECOND)
+        check(error_of(second), "the second host was admitted")
+    c.start(SECOND)
+
+
+@test(up=False)
+def a_host_takes_turns_with_one_of_the_last_release(c):
+    """The old host waits at FILE-shm, for 10 s and with a lock on the main file."""
+    old, orders = FIRST, []
+    releases.up_with_old_host(c, releases.LAST, releases.LEVEL, old)
+    with Services() as services:
+        first = open_first(c, services, orders, k=old)
+        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
+        await_retries(c, SECOND)
+        first.close()
+        check(second.process.result() == orders, "the new host misses commits")
+
+        first.begin(QUERY)
+        wait_until(lambda: first.process.pid in [lock["pid"] for lock in outages.locks(c, old)], 20, "the old host waits")
+        neighbor = Program(services.new(), c.mnt(SECOND, "db"))
+        neighbor.run(PATIENT)
+        neighbor.order(orders)
+        for program in neighbor, second:
+            program.close()
+        check(first.process.result() == orders, "the old host misses commits")
