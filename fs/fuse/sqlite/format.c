@@ -32,6 +32,11 @@ bool sqlite_is_first_lock(const struct fs_lock *l)
             (l->start == SHARED && l->end == SQLITE_MAIN_LOCK_LAST));
 }
 
+bool sqlite_excludes_readers(const struct fs_lock *l)
+{
+    return (l->flags & FS_LOCK_EXCLUSIVE) && (l->start != RESERVED || l->end != RESERVED);
+}
+
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
 {
     static const char magic[] = "SQLite format 3";

@@ -24,13 +24,20 @@ uint8_t sqlite_main_parts(const struct fs_lock *l);
 /* @l can be the first lock of a connection: a non-blocking shared lock on the pending byte or, in
  * some ports to other languages, on the rest. */
 bool sqlite_is_first_lock(const struct fs_lock *l);
+/* @l, on the main file, admits no new reader. A lock on the reserved byte alone still does. */
+bool sqlite_excludes_readers(const struct fs_lock *l);
 
 enum { SQLITE_PREFIX_SIZE = 20, SQLITE_PAGE_MIN = 512 };
 
 /* The page size in the first @size bytes of a main database file; 0 for any other file. */
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size);
 
-enum sqlite_journal { SQLITE_JOURNAL_UNKNOWN, SQLITE_JOURNAL_ROLLBACK, SQLITE_JOURNAL_WAL };
+enum sqlite_journal {
+    SQLITE_JOURNAL_UNKNOWN,
+    SQLITE_JOURNAL_UNSET, /* the file is empty */
+    SQLITE_JOURNAL_ROLLBACK,
+    SQLITE_JOURNAL_WAL,
+};
 
 /* The journal mode in the same bytes. It is unknown for any other file, as for an encrypted one. */
 enum sqlite_journal sqlite_journal_mode(const uint8_t *bytes, size_t size);

@@ -124,7 +124,7 @@ static void add_main_lock(void *context, uint64_t ino, const struct lock *l, boo
     }
     bool precedes = !m->is_granted || l->as.end > asked->end;
     m->has_foreign = true;
-    m->has_foreign_exclusive |= (l->as.flags & FS_LOCK_EXCLUSIVE) != 0;
+    m->has_foreign_exclusive |= sqlite_excludes_readers(&l->as);
     m->has_opener |= precedes && l->time_ns + OPENING_NS_MAX > store_time_ns(config->store);
 }
 
@@ -175,9 +175,11 @@ static enum database_state state_of(struct store_reader *reader, const struct ma
     uint64_t user = find_user(reader, c);
     if (user)
         return user == c->frontend->config.node_id ? DATABASE_FREE : DATABASE_TAKEN;
-    bool uses_wal = journal == SQLITE_JOURNAL_WAL || has_met_user;
-    return uses_wal && m->has_opener && !m->has_foreign_exclusive ? DATABASE_OPENING
-                                                                  : DATABASE_FREE;
+    /* If two connections have read a new database, SQLite fails the `PRAGMA journal_mode = WAL` of
+     * one of them without calling its busy handler. An empty file therefore counts too. */
+    bool may_use_wal = journal != SQLITE_JOURNAL_UNKNOWN || has_met_user;
+    bool is_opening = may_use_wal && m->has_opener && !m->has_foreign_exclusive;
+    return is_opening ? DATABASE_OPENING : DATABASE_FREE;
 }
 
 struct view {

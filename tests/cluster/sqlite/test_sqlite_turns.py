@@ -154,7 +154,8 @@ def visit(path, moment, has_ofd_locks):
         use_ofd_locks()
     time.sleep(max(0, moment - time.monotonic()))
     with contextlib.closing(sqlite3.connect(path, isolation_level=None, timeout=300)) as db:
-        db.execute("INSERT INTO orders VALUES (NULL)")
+        db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY);"
+                         "INSERT INTO orders VALUES (NULL)")
         began = time.monotonic()
         db.execute(QUERY).fetchall()
         return began, time.monotonic()
@@ -162,17 +163,26 @@ def visit(path, moment, has_ofd_locks):
 
 @test()
 def hosts_that_open_together_follow_each_other(c):
-    rounds = 10
+    """The first round of each database creates it."""
     with Services() as services:
-        Program(services.new(), c.mnt(FIRST, "db")).create("wal").close()
         visitors = {k: services.new().process() for k in c.numbers()}
-        for _ in range(rounds):
-            moment = time.monotonic() + 0.1
-            for k, visitor in visitors.items():
-                visitor.begin(visit, c.mnt(k, "db"), moment, k == THIRD)
-            turns = sorted(visitor.result() for visitor in visitors.values())
-            check(all(one[1] < later[0] for one, later in zip(turns, turns[1:])), "two hosts had the database")
-        check(len(query("file:" + c.mnt(FIRST, "db"))) == rounds * len(visitors), "commits are lost")
+        for name in "abcd":
+            for _ in range(2):
+                moment = time.monotonic() + 0.1
+                for k, visitor in visitors.items():
+                    visitor.begin(visit, c.mnt(k, name), moment, k == THIRD)
+                turns = sorted(visitor.result() for visitor in visitors.values())
+                check(all(one[1] < later[0] for one, later in zip(turns, turns[1:])), "two hosts had the database")
+            check(len(query("file:" + c.mnt(FIRST, name))) == 2 * len(visitors), "commits are lost")
+
+
+@test()
+def the_first_transaction_of_a_database_only_delays_its_readers(c):
+    with Services() as services:
+        writer, reader = (Program(services.new(), c.mnt(k, "db")) for k in (FIRST, SECOND))
+        writer.run("BEGIN IMMEDIATE", "CREATE TABLE orders (id)")
+        check(reader.run("SELECT * FROM sqlite_master") == [], "the reader sees an uncommitted table")
+        writer.run("COMMIT")
 
 
 @test()
