@@ -169,7 +169,10 @@ static enum database_state state_of(struct store_reader *reader, const struct ma
         return DATABASE_FREE;
     if (m->has_foreign_exclusive && has_met_user)
         return DATABASE_TAKEN;
-    enum sqlite_journal journal = sqlite_read_journal_mode(reader, c->u.lock.ino);
+    /* The loop thread examines the delayed calls, and must not wait for file data. */
+    enum sqlite_journal journal = c->u.lock.awaits_local
+                                      ? SQLITE_JOURNAL_UNKNOWN
+                                      : sqlite_read_journal_mode(reader, c->u.lock.ino);
     if (journal == SQLITE_JOURNAL_ROLLBACK)
         return DATABASE_FREE;
     uint64_t user = find_user(reader, c);

@@ -1,5 +1,5 @@
 """Connections of SQLite, imitations of its locks, and the counters that show which path they take."""
-import contextlib, fcntl, os, re, sqlite3
+import contextlib, fcntl, os, re, sqlite3, time
 
 import outages, trees
 from file_changes import range_command
@@ -34,10 +34,11 @@ def await_wait(c, k, pid):
     wait_until(lambda: is_waiting(c, k, pid), 20, "n%d waits for the database" % k)
 
 
-def await_retries(c, k, seconds=40):
-    """Returns when the busy handler of a program on node @k is running. Its first request has then been refused."""
-    goal = requests(c, k, "setlk") + 25
-    wait_until(lambda: requests(c, k, "setlk") >= goal, seconds, "a program on n%d repeats its request" % k)
+def await_retries(c, *hosts):
+    """Returns when busy handlers run on all @hosts, after the 10 s for which SQLite itself would retry."""
+    time.sleep(11)
+    goals = {k: requests(c, k, "setlk") + 10 for k in hosts}
+    wait_until(lambda: all(requests(c, k, "setlk") >= goal for k, goal in goals.items()), 20, "busy handlers run")
 
 
 class User:

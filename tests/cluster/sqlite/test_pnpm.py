@@ -3,7 +3,7 @@ import base64, contextlib, hashlib, http.server, io, json, os, shutil, subproces
 
 import outages, trees
 from harness import PATIENCE, check, skip, test, wait_until
-from sqlite_users import await_retries
+from sqlite_users import await_retries, requests
 
 COMMON = ["common-%d" % number for number in range(5)]
 
@@ -96,7 +96,8 @@ def the_second_job_waits_for_a_slow_one(c):
         wait_until(lambda: registry.is_holding.is_set() and any(lock["start"] == 128 for lock in outages.locks(c, 2)),
                    120, "the first job has the store")
         with job(c, 3, registry, COMMON + ["other"]) as second:
-            await_retries(c, 3, 120)
+            wait_until(lambda: requests(c, 3, "setlk"), 120, "the second job opens the store")
+            await_retries(c, 3)
             check(second.poll() is None, "the second job has not waited")
             registry.may_finish.set()
 

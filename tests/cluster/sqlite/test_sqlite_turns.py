@@ -198,8 +198,8 @@ def hosts_that_start_together_wait_for_a_long_turn(c):
             wait_until(returned, 30, "a host gets the database")
             winner = waiting.pop(returned()[0])
             winner.process.result()
-            for k in waiting:
-                await_retries(c, k)
+            if waiting:
+                await_retries(c, *waiting)
             check(not returned(), "a second host has not waited")
             winner.close()
 
