@@ -38,7 +38,8 @@ struct descriptor_history {
 /* A descriptor of a main file on which another host has had a lock. */
 struct contender {
     UT_hash_handle hh;
-    uint64_t handle;
+    uint64_t handle, ino;
+    uint32_t pid;
     struct descriptor_history history;
 };
 
@@ -68,9 +69,23 @@ static void save_history(const struct call *c, const struct descriptor_history *
         entry = calloc(1, sizeof *entry);
         ASSERT(entry);
         entry->handle = c->u.lock.as.handle;
+        entry->ino = c->u.lock.ino;
+        entry->pid = c->u.lock.as.pid;
         HASH_ADD(hh, f->sqlite.contenders, handle, sizeof entry->handle, entry);
     }
     entry->history = *history;
+}
+
+/* SQLite holds a mutex of the file during a request. The wait of @c has therefore delayed the busy
+ * handlers of its process, whose next requests must still count as retries. */
+static void extend_retries(const struct call *c, uint64_t now_ns)
+{
+    const uint64_t began_ns = c->u.lock.turn.until_ns - PATIENCE_NS;
+    LOCK_UNTIL_RETURN(&c->frontend->calls);
+    for (struct contender *e = c->frontend->sqlite.contenders; e; e = e->hh.next)
+        if (e->ino == c->u.lock.ino && e->pid == c->u.lock.as.pid &&
+            began_ns < e->history.refused_ns + RETRY_NS_MAX)
+            e->history.refused_ns = now_ns;
 }
 
 void sqlite_turns_on_release(struct frontend *f, uint64_t handle)
@@ -103,7 +118,8 @@ static bool is_effective(const struct lock *l, bool is_held)
 /* The locks on the main file. */
 struct main_locks {
     const struct call *call;
-    bool is_granted; /* the lock of `call` is among them */
+    uint64_t first_reader; /* the host with the oldest lock on the shared range, or 0 */
+    bool is_granted;       /* the lock of `call` is among them */
     bool has_foreign, has_foreign_exclusive;
     bool has_opener; /* a recent lock of another host precedes that of `call` */
 };
@@ -118,6 +134,8 @@ static void add_main_lock(void *context, uint64_t ino, const struct lock *l, boo
     const struct fs_lock *asked = &m->call->u.lock.as;
     if (!is_effective(l, is_held) || !sqlite_is_main_lock(&l->as))
         return;
+    if (m->first_reader == 0 && l->as.end == SQLITE_MAIN_LOCK_LAST)
+        m->first_reader = l->node;
     if (l->node == config->node_id) {
         m->is_granted |= l->as.id == asked->id;
         return;
@@ -136,14 +154,14 @@ static void note_first_user(void *context, uint64_t ino, const struct lock *l, b
         *node = l->node;
 }
 
-/* Returns the host that has the open lock, or 0. The search for the name scans the directory, so
- * it is made once for each descriptor. */
-static uint64_t find_user(struct store_reader *reader, const struct call *c)
+/* Returns the host that has the open lock, or 0; or @presumed if the main file's name is unknown.
+ * The search for the name scans the directory, so it is made once for each descriptor. */
+static uint64_t find_user(struct store_reader *reader, const struct call *c, uint64_t presumed)
 {
     struct descriptor_history h = load_history(c);
     if (h.dir == 0) {
         if (store_name(reader, c->u.lock.ino, &h.dir, h.name) < 0)
-            return 0;
+            return presumed;
         save_history(c, &h);
     }
     char name[sizeof h.name + sizeof SQLITE_SHM_SUFFIX];
@@ -175,12 +193,14 @@ static enum database_state state_of(struct store_reader *reader, const struct ma
                                       : sqlite_read_journal_mode(reader, c->u.lock.ino);
     if (journal == SQLITE_JOURNAL_ROLLBACK)
         return DATABASE_FREE;
-    uint64_t user = find_user(reader, c);
+    bool uses_wal =
+        journal == SQLITE_JOURNAL_WAL || (journal == SQLITE_JOURNAL_UNKNOWN && has_met_user);
+    uint64_t user = find_user(reader, c, uses_wal ? m->first_reader : 0);
     if (user)
         return user == c->frontend->config.node_id ? DATABASE_FREE : DATABASE_TAKEN;
     /* If two connections have read a new database, SQLite fails the `PRAGMA journal_mode = WAL` of
      * one of them without calling its busy handler. An empty file therefore counts too. */
-    bool may_use_wal = journal != SQLITE_JOURNAL_UNKNOWN || has_met_user;
+    bool may_use_wal = uses_wal || journal == SQLITE_JOURNAL_UNSET;
     bool is_opening = may_use_wal && m->has_opener && !m->has_foreign_exclusive;
     return is_opening ? DATABASE_OPENING : DATABASE_FREE;
 }
@@ -231,6 +251,8 @@ static void refuse(struct call *c)
     h.refusals = c->u.lock.turn.is_retry ? h.refusals + 1 : 1;
     h.refused_ns = clock_now_ns();
     save_history(c, &h);
+    if (!c->u.lock.turn.is_retry)
+        extend_retries(c, h.refused_ns);
     fail(c, EAGAIN);
 }
 

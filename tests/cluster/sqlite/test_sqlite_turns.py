@@ -1,12 +1,12 @@
 """Hosts take turns on a database in WAL mode: the second one waits for as long as its program asks."""
-import contextlib, errno, fcntl, os, signal, sqlite3, time
+import concurrent.futures, contextlib, errno, fcntl, os, signal, sqlite3, time
 
 import light_member, outages, releases, trees
 from file_changes import range_command
 from harness import check, run, test, wait_until
 from services import Services
 from sqlite_programs import Program, use_ofd_locks
-from sqlite_users import OPEN_BYTE, await_retries, await_wait, is_waiting, slots
+from sqlite_users import OPEN_BYTE, await_retries, await_wait, is_waiting, requests, slots
 
 FIRST, SECOND, THIRD = 2, 3, 1
 PENDING_BYTE, SHARED_RANGE = (1 << 30, 1), ((1 << 30) + 2, 510)
@@ -109,6 +109,46 @@ def only_the_first_request_of_a_statement_waits(c):
         await_wait(c, SECOND, second.process.pid)
         first.close()
         check(second.process.result() == orders, "a later statement has not waited again")
+
+
+def errors_of_threads(path, count):
+    def error_of_query(_):
+        with contextlib.closing(sqlite3.connect(path, timeout=1)) as db:
+            try:
+                db.execute(QUERY)
+            except sqlite3.OperationalError as e:
+                return str(e)
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        return list(pool.map(error_of_query, range(count)))
+
+
+@test()
+def the_threads_of_a_process_each_wait_only_once(c):
+    """SQLite holds a mutex during the request, so the wait of one thread delays the retries of the others."""
+    with Services() as services:
+        open_first(c, services, [])
+        second = services.new().process()
+        second.begin(errors_of_threads, c.mnt(SECOND, "db"), 2)
+        wait_until(lambda: second.has_returned() or requests(c, SECOND, "setlk") > 10, 15, "the retries do not wait")
+        check(second.result() == ["database is locked"] * 2, "a thread was not refused")
+
+
+@test()
+def hosts_take_turns_on_a_database_with_a_name_in_another_directory(c):
+    """The store cannot find FILE-shm from such a file."""
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        os.mkdir(c.mnt(FIRST, "links"))
+        os.link(c.mnt(FIRST, "db"), c.mnt(FIRST, "links/db"))
+        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
+        await_retries(c, SECOND)
+        neighbor = Program(services.new(), c.mnt(FIRST, "db"))
+        neighbor.order(orders)
+        neighbor.close()
+        check(all(lock["pid"] != second.process.pid for lock in outages.locks(c, SECOND)), "the waiter holds a lock")
+        first.close()
+        check(second.process.result() == orders, "the second host misses commits")
 
 
 @test()
