@@ -74,11 +74,11 @@ def a_read_only_connection_on_a_light_member_waits_for_its_turn(c):
 
 @test()
 def a_waiting_host_does_not_hinder_the_first(c):
-    """The last connection makes its checkpoint only if it gets the exclusive lock. The waiter has no busy timeout."""
+    """The last connection makes its checkpoint only if it gets the exclusive lock."""
     orders = []
     with Services() as services:
         first = open_first(c, services, orders)
-        second = begin_waiter(c, services, SECOND, QUERY)
+        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
         check(second.process.pid not in [lock["pid"] for lock in outages.locks(c, SECOND)], "the waiter holds a lock")
         neighbor = Program(services.new(), c.mnt(FIRST, "db"))
         neighbor.order(orders)
@@ -87,6 +87,16 @@ def a_waiting_host_does_not_hinder_the_first(c):
         check(second.process.result() == orders, "the second host misses commits")
         trees.write(c.node(FIRST) + "/db", trees.read(c.mnt(FIRST, "db")))
         check(query("file:%s/db" % c.node(FIRST)) == orders, "the close has made no checkpoint")
+
+
+@test()
+def a_program_without_a_busy_timeout_waits_for_a_short_turn(c):
+    orders = []
+    with Services() as services:
+        first = open_first(c, services, orders)
+        second = begin_waiter(c, services, SECOND, QUERY)
+        first.close()
+        check(second.process.result() == orders, "the second host misses commits")
 
 
 @test()
@@ -296,7 +306,7 @@ def hosts_share_a_database_whenever_it_has_a_rollback_journal(c):
     orders = []
     with Services() as services:
         first = open_first(c, services, orders)
-        second = begin_waiter(c, services, SECOND, QUERY)
+        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
         check(first.run(PATIENT, "PRAGMA journal_mode = DELETE") == [("delete",)], "the mode has not changed")
         check(second.process.result() == orders, "the second host misses commits")
 
@@ -306,7 +316,7 @@ def hosts_share_a_database_whenever_it_has_a_rollback_journal(c):
         for program in first, second, third:
             program.run("COMMIT")
         first.run("BEGIN EXCLUSIVE")
-        check(not second.succeeds(QUERY), "an exclusive lock was ignored")
+        check(not second.succeeds("PRAGMA busy_timeout = 0", QUERY), "an exclusive lock was ignored")
         first.run("COMMIT")
 
         check(second.run("PRAGMA journal_mode = WAL") == [("wal",)], "the mode has not changed back")
