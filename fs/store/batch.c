@@ -168,6 +168,17 @@ int store_commit_hidden(struct store *s)
     return rc;
 }
 
+int store_commit_unchanged(struct store *s)
+{
+    int rc = store_errno(mdb_txn_commit(s->txn));
+    s->txn = NULL;
+    if (rc)
+        return explain_eio(s, rc);
+    store_count_freed(s);
+    store_count_pages(s);
+    return 0;
+}
+
 static int commit_sums(struct store *s, enum sums_work work)
 {
     int rc = store_begin(s);

@@ -337,6 +337,7 @@ int environment_load(struct store *s)
         mdb_txn_abort(s->txn);
     s->txn = NULL;
     s->committed = s->meta;
+    s->sorting.space = s->meta.space;
     atomic_store(&s->applied, s->meta.applied);
     atomic_store(&s->time_ns, s->meta.time_ns);
     atomic_store(&s->checkpointed, s->meta.applied);

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/queue.h"
 #include "fs/command.h"
+#include "fs/store/maintenance/free_pages.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/stripped.h"
 
@@ -196,6 +197,14 @@ static int apply_batch_with_room(struct store_thread *s, size_t *count)
         rc = apply_batch(s, count);
     }
     return rc;
+}
+
+static bool has_bulk_command(const struct store_thread *s, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (s->batch[i]->command->size >= BULK_COMMAND_SIZE)
+            return true;
+    return false;
 }
 
 static void announce_batch(struct store_thread *s, size_t count)
@@ -400,6 +409,8 @@ static void *store_thread_main(void *argument)
             list = next_batch(s, list, &count);
             int rc = repair_if_asked(s);
             size_t taken = count;
+            if (rc == 0 && count)
+                rc = free_pages_sort_if_due(s->store, has_bulk_command(s, count));
             if (rc == 0 && count)
                 rc = apply_batch_with_room(s, &count);
             list = put_back(s, list, count, taken);

@@ -298,11 +298,10 @@ static bool walk_tree(struct search *s, struct walk *w)
 
 /* A corrupt list would make LMDB overwrite pages that are in use. It takes pages from the first
  * lists, and a commit appends one. */
-static bool verify_free_pages(struct search *s, size_t value_size)
+static bool verify_free_lists(struct search *s, uint64_t searched)
 {
     struct guard *g = s->guard;
-    uint64_t pages = page_count_of(value_size, g->page_size);
-    g->free_searched += pages > 1 ? pages * RUN_SEARCH : 0;
+    g->free_searched += searched;
     uint64_t needed = transaction_dirty_count(s->txn) + g->free_searched + CHANGE_PAGES;
     if (needed <= g->free_verified)
         return true;
@@ -314,6 +313,20 @@ static bool verify_free_pages(struct search *s, size_t value_size)
     s->dbi = dbi;
     g->free_verified = w.listed < w.wanted ? UINT64_MAX : w.listed;
     return true;
+}
+
+static bool verify_free_pages(struct search *s, size_t value_size)
+{
+    uint64_t pages = page_count_of(value_size, s->guard->page_size);
+    return verify_free_lists(s, pages > 1 ? pages * RUN_SEARCH : 0);
+}
+
+uint64_t guard_free_lists(MDB_txn *txn, uint64_t pages)
+{
+    struct search s;
+    if (start(&s, txn, TRANSACTION_MAIN_DBI))
+        (void)verify_free_lists(&s, pages);
+    return s.corrupt;
 }
 
 uint64_t guard_tree(MDB_txn *txn, MDB_dbi dbi)

@@ -34,6 +34,8 @@ uint64_t guard_move(MDB_cursor *cursor, const MDB_val *key, MDB_cursor_op op);
 /* Before a value of @size bytes is stored. */
 uint64_t guard_put(MDB_txn *txn, MDB_dbi dbi, MDB_val key, size_t size);
 uint64_t guard_delete(MDB_txn *txn, MDB_dbi dbi, MDB_val key);
+/* Before changes of the main database that load lists with at most @pages free pages. */
+uint64_t guard_free_lists(MDB_txn *txn, uint64_t pages);
 /* All pages of a tree; for TRANSACTION_FREE_DBI, also those of its lists. */
 uint64_t guard_tree(MDB_txn *txn, MDB_dbi dbi);
 

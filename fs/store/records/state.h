@@ -98,6 +98,11 @@ struct store {
     bool has_released;       /* bodies may be waiting for their deletion */
     bool cannot_reap;        /* see store_try_reap() */
     bool is_inconsistent;    /* a patch has failed and was not undone: no batch may begin */
+    struct {
+        uint64_t space;          /* the lowest meta.space since a sort was last due */
+        uint64_t declined;       /* the oldest pinned commit when a sort last did nothing */
+        uint64_t list_pages_max; /* a lower limit for tests, or 0 */
+    } sorting;                   /* see fs/store/maintenance/free_pages.h */
     struct journal *journal;
     struct fs_event_sink *events; /* NULL: no change events are produced */
     struct session_table *sessions;
@@ -156,6 +161,8 @@ int store_errno(int code);
 int store_meta_read(const struct store *s, MDB_txn *txn, struct meta *meta);
 /* Commits the open batch with current range sums, but announces nothing. 0 or -errno. */
 int store_commit_hidden(struct store *s);
+/* Commits the open batch, which has changed no record. 0 or -errno. */
+int store_commit_unchanged(struct store *s);
 /* Between batches: makes the range sums of the last commit current. 0 or -errno. */
 int store_write_sums(struct store *s);
 /* A store with nothing in it and no environment; NULL: no memory. */

@@ -68,6 +68,11 @@ int tree_check(const struct store *s, MDB_txn *txn, MDB_dbi dbi)
     return note(s, guard_tree(txn, dbi));
 }
 
+int tree_check_free_lists(const struct store *s, uint64_t pages)
+{
+    return note(s, guard_free_lists(s->txn, pages));
+}
+
 /* The start of a chunk has the checksum of its data, which is not read here. */
 bool tree_is_latest(const struct store *s, enum db db, MDB_val stored, const void *bytes)
 {

@@ -22,6 +22,8 @@ int tree_cursor_del(struct store *s, MDB_cursor *cursor, MDB_val key);
 
 /* Verifies all pages of a tree. */
 int tree_check(const struct store *s, MDB_txn *txn, MDB_dbi dbi);
+/* See guard_free_lists(). */
+int tree_check_free_lists(const struct store *s, uint64_t pages);
 
 /* Returns false if the record @stored has pages of its own that differ from those that were
  * written. An earlier version of a record passes its own checksum. @bytes is @stored or a copy. */
