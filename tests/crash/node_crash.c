@@ -36,6 +36,7 @@
 #include "base/log.h"
 #include "base/disk.h"
 #include "fs/store/catch_up/diff.h"
+#include "fs/store/maintenance/free_pages.h"
 #include "node/node.h"
 #include "node/transfer/install_note.h"
 #include "state/wal/wal.h"
@@ -132,12 +133,14 @@ static struct world {
     bool is_starting, is_committing, acts_in_checkpoint;
     bool can_tear;    /* the log is syncing a batch of several sectors */
     bool follows_cut; /* no start has completed on the disk since its power cut */
+    bool has_sorted;  /* the free pages, since the last checkpoint or start */
     bool is_to_die; /* somewhere in what follows the process is killed */
 } world;
 
 static struct {
     uint64_t starts, kills, starts_in_quarantine, checkpoints, compactions;
     uint64_t cuts_in_starts, cuts_while_running;
+    uint64_t sorts, cuts_after_sorts; /* of the free pages; before the next checkpoint or start */
     uint64_t installs, incremental_installs, installs_across_rise;
     /* The rest counts the first start after each power cut, and the slots that it has replayed. */
     uint64_t torn_writes;
@@ -260,6 +263,7 @@ static struct disk *cut_power(struct world *w)
     recorder_crash(&w->cuts, d->dir);
     reached.cuts_in_starts += w->is_starting;
     reached.cuts_while_running += !w->is_starting;
+    reached.cuts_after_sorts += w->has_sorted;
     return d;
 }
 
@@ -589,12 +593,22 @@ static bool apply_through(struct world *w, struct store *s, uint64_t last)
     return went_well(rc, "commit");
 }
 
+static bool sort_free_pages(struct world *w)
+{
+    int rc = free_pages_sort(w->node.host.store);
+    w->has_sorted = w->has_sorted || rc > 0;
+    reached.sorts += rc > 0;
+    return went_well(rc < 0 ? rc : 0, "sort the free pages");
+}
+
 /* The store thread: some of what is decided. */
 static bool act_apply(struct world *w)
 {
     uint64_t applied = store_applied(w->node.host.store), left = w->m->decided - applied;
     if (w->node.host.is_quarantined || left == 0)
         return true;
+    if (!sort_free_pages(w))
+        return false;
     return apply_through(w, w->node.host.store, applied + 1 + prng_below(&w->p, left));
 }
 
@@ -636,6 +650,7 @@ static bool act_checkpoint(struct world *w)
     if (!went_well(store_checkpoint_begin(w->node.host.store, &c), "begin a checkpoint"))
         return false;
     uint32_t covered = w->m->count;
+    w->has_sorted = false;
     for (uint64_t i = prng_below(&w->p, 4); i > 0; i--)
         (void)act_beside(w);
     if (w->m->synced < covered)
@@ -937,6 +952,7 @@ static void start(struct world *w)
     char error[512] = "";
     int rc;
     w->is_starting = true;
+    w->has_sorted = false;
     w->is_to_die = prng_below(&w->p, 3) == 0;
     while ((rc = start_host(w, error, sizeof error)) < 0) {
         CHECK(recorder_has_stopped(), "it does not start: %d %s", rc, error);
@@ -1065,6 +1081,8 @@ static bool has_reached_minimums(uint64_t histories)
     EXPECT_REACHED(starts_in_quarantine, 20);
     EXPECT_REACHED(checkpoints, 600);
     EXPECT_REACHED(compactions, 120);
+    EXPECT_REACHED(sorts, 10);
+    EXPECT_REACHED(cuts_after_sorts, 5);
     EXPECT_REACHED(installs, 250);
     EXPECT_REACHED(incremental_installs, 100);
     EXPECT_REACHED(installs_across_rise, 3);

@@ -22,6 +22,7 @@
 #include "base/disk.h"
 #include "base/level.h"
 #include "base/prng.h"
+#include "fs/store/maintenance/free_pages.h"
 #include "fs/store/records/state.h"
 #include "tests/support/random/cluster_history.h"
 #include "tests/support/random/reached.h"
@@ -66,6 +67,7 @@ static struct {
     uint64_t torn_images; /* equal to none of the versions of the file */
     uint64_t cuts_in_checkpoints, cuts_after_installs;
     uint64_t cuts_after_rise; /* the rise is replayed */
+    uint64_t sorts, cuts_after_sorts, cuts_after_replayed_sorts; /* of the free pages */
     uint64_t cuts_with[CONTENT_COUNT];
     uint64_t slots_at_current_level, slots_at_old_levels; /* that were replayed */
 } reached;
@@ -123,8 +125,16 @@ static void commit_through(struct store_fixture *f, uint64_t last, uint64_t batc
     }
 }
 
+static void sort_free_pages(struct store_fixture *f)
+{
+    int rc = free_pages_sort(f->store);
+    ASSERT(rc >= 0);
+    reached.sorts += (uint64_t)rc;
+}
+
 static void commit_batches(struct store_fixture *f, uint64_t batches)
 {
+    sort_free_pages(f);
     commit_through(f, f->slot + batches * COMMANDS_PER_BATCH, COMMANDS_PER_BATCH);
 }
 
@@ -242,11 +252,15 @@ static void crash_in_replay(struct store_fixture *f, const struct version *image
                             const struct expected *expected, struct prng *prng, uint64_t round)
 {
     struct version versions[VERSIONS] = {*image};
+    uint64_t sorts = reached.sorts;
     for (size_t i = 1; i < VERSIONS; i++) {
         uint64_t slots = (1 + prng_below(prng, 6)) * COMMANDS_PER_REPLAYED_BATCH;
+        if (prng_below(prng, 2))
+            sort_free_pages(f);
         commit_through(f, f->slot + slots, COMMANDS_PER_REPLAYED_BATCH);
         versions[i] = data_of(f);
     }
+    reached.cuts_after_replayed_sorts += reached.sorts > sorts;
     check_replay(f, expected->digest.slot, round);
     struct version second = mix(prng, versions, VERSIONS);
     struct store_fixture again;
@@ -359,6 +373,7 @@ static void run_round(uint64_t round)
 
     const char *step = steps[round / 4 % ARRAY_COUNT(steps)];
     bool is_second_there = false;
+    uint64_t sorts = reached.sorts;
     struct version versions[VERSIONS] = {data_of(&f)};
     for (size_t i = 1; i < VERSIONS; i++) {
         commit_batches(&f, 1 + prng_below(&prng, 10));
@@ -370,6 +385,7 @@ static void run_round(uint64_t round)
         }
         versions[i] = data_of(&f);
     }
+    reached.cuts_after_sorts += reached.sorts > sorts ? IMAGES_PER_ROUND : 0;
     for (int i = 0; i < IMAGES_PER_ROUND; i++) {
         crash(versions, VERSIONS, &first, &prng, round);
         if (!is_second_there)
@@ -395,6 +411,8 @@ static bool has_reached_minimums(void)
     EXPECT_REACHED(cuts_in_checkpoints, 6);
     EXPECT_REACHED(cuts_after_installs, 24);
     EXPECT_REACHED(cuts_after_rise, 12);
+    EXPECT_REACHED(cuts_after_sorts, 40);
+    EXPECT_REACHED(cuts_after_replayed_sorts, 40);
     EXPECT_REACHED(slots_at_current_level, is_mostly_current ? 2400 : 400);
     EXPECT_REACHED(slots_at_old_levels, 900);
     if (is_mostly_current) /* the old levels lack some contents */
