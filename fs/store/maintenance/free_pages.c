@@ -25,6 +25,9 @@ enum {
     SEARCH_LISTS = 60,     /* LMDB gives up after this many lists for each page of a value */
     PLANS_MAX = 4,         /* attempts to narrow the window */
     RESERVATIONS_MAX = 32, /* their records fit into the only page of the main database */
+    /* Before LMDB stores a value of about 256 MiB, it writes the transaction's earlier values to
+     * the disk. Only the first reservation may therefore be longer than this. */
+    LATER_RUN_PAGES_MAX = 250 * (1 << 20) / FORMAT_PAGE_SIZE,
     /* A sort must remove a quarter of the runs, and one run for this many pages. */
     PAGES_PER_SAVED_RUN = 64,
     SAVED_RUNS_MIN = 16,
@@ -60,8 +63,8 @@ static int note_reader(const char *line, void *context)
     return 0;
 }
 
-/* LMDB reuses the pages that were freed before this commit. The checkpoint is one of the readers.
- */
+/* Returns the oldest commit that a reader or the checkpoint pins. LMDB reuses only the pages that
+ * were freed before it. */
 static uint64_t oldest_pinned(const struct store *s)
 {
     MDB_envinfo info;
@@ -207,6 +210,8 @@ static uint64_t choose_reservations(const struct window *w, struct reservations 
         struct run next = r->runs[r->count];
         if (next.count < 2 || next.lists > loaded + (uint64_t)SEARCH_LISTS * next.count)
             break;
+        if (r->count > 0 && next.count > LATER_RUN_PAGES_MAX)
+            break;
         loaded = next.lists > loaded ? next.lists : loaded;
     }
     return r->count > 0 ? loaded : (uint64_t)SEARCH_LISTS * r->runs[0].count;
@@ -315,5 +320,6 @@ int free_pages_sort_if_due(struct store *s, bool is_bulk)
     if (rc <= 0)
         s->sorting.declined = oldest;
     /* The guard has noted any corruption, and the batch itself waits for space. */
-    return rc > 0 || rc == -ENOMEM || rc == -EBADMSG || disk_space_ran_out(rc) ? 0 : rc;
+    bool is_postponed = rc == -ENOMEM || rc == -EMFILE || rc == -EBADMSG || disk_space_ran_out(rc);
+    return rc > 0 || is_postponed ? 0 : rc;
 }

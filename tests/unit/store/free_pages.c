@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/prng.h"
@@ -303,6 +304,20 @@ Test(free_pages, a_full_disk_only_postpones_the_sort)
     cr_expect_eq(sort(), 1);
 }
 
+Test(free_pages, a_full_table_of_readers_only_postpones_the_sort)
+{
+    age_and_empty();
+    enum { MORE_THAN_FIT = 1000 };
+    struct store_reader *readers[MORE_THAN_FIT];
+    size_t count = 0;
+    while (store_reader_new(f.store, &readers[count]) == 0)
+        cr_assert_lt(++count, MORE_THAN_FIT);
+    cr_expect_eq(free_pages_sort_if_due(f.store, true), 0);
+    while (count > 0)
+        store_reader_free(readers[--count]);
+    cr_expect_eq(sort(), 1);
+}
+
 Test(free_pages, a_corrupt_list_is_not_loaded)
 {
     age_and_empty();
@@ -365,6 +380,58 @@ Test(free_pages, thousands_of_lists_are_merged_in_several_steps)
     cr_expect_geq(steps, 2);
     write_file("large", LARGE_MIB, MIB);
     cr_expect_leq(data_runs() / LARGE_MIB, RUNS_PER_MIB_MAX);
+}
+
+static void reserve(char key, size_t mib)
+{
+    MDB_val value = {.mv_size = mib * MIB};
+    cr_assert_eq(
+        mdb_put(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){1, &key}, &value, MDB_RESERVE), 0);
+}
+
+/* Appends free pages that are a hole in the file. The value @key separates them from later ones. */
+static void append_free_run(char key, size_t mib)
+{
+    cr_assert_eq(store_begin(f.store), 0);
+    reserve(0, mib);
+    reserve(key, 16);
+    cr_assert_eq(mdb_del(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){1, ""}, NULL), 0);
+    cr_assert_eq(store_commit_unchanged(f.store), 0);
+}
+
+static uint64_t allocated_bytes(void)
+{
+    int fd;
+    struct stat status;
+    cr_assert(mdb_env_get_fd(f.store->env, &fd) == 0 && fstat(fd, &status) == 0);
+    return (uint64_t)status.st_blocks * 512;
+}
+
+/* The oldest lists have two long runs, and the aged file takes 41 MiB of the first. Returns the
+ * result of a step, which must not write the values that it reserves. */
+static int sort_with_long_runs(size_t first_mib, size_t second_mib)
+{
+    for (int i = 0; i < 400; i++) /* the lists of the runs take the numbers of earlier commits */
+        op_chmod(&f, ROOT, 0755);
+    settle();
+    append_free_run('x', first_mib);
+    append_free_run('y', second_mib);
+    age_and_empty();
+    uint64_t before = allocated_bytes();
+    int rc = sort();
+    cr_expect_lt(allocated_bytes(), before + 8 * MIB);
+    return rc;
+}
+
+Test(free_pages, a_second_run_below_250_mib_is_reserved_and_not_written)
+{
+    cr_expect_eq(sort_with_long_runs(285, 330), 1);
+}
+
+/* The later lists are not needed until new files have shortened one of the runs. */
+Test(free_pages, a_second_run_above_256_mib_ends_the_search)
+{
+    cr_expect_eq(sort_with_long_runs(320, 330), 0);
 }
 
 static void ignore_progress(void *context)
