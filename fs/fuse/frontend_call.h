@@ -57,6 +57,7 @@ struct call_turn {
     lock_complete_fn *complete; /* of the lock's command; NULL: the request takes no turns */
     uint64_t until_ns;          /* the end of its wait */
     uint64_t opening_ns;        /* since when other hosts seem to be opening the database; or 0 */
+    uid_t user;                 /* of its caller */
     bool has_yielded;           /* it has met another host that uses the database */
     bool is_retry;              /* its descriptor has just been refused, so it must not wait */
 };

@@ -334,11 +334,12 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     c->fence.number = c->u.lock.is_repeat ? 0 : c->request.call;
     c->request.epoch = fencing_bind(f, fence.epoch);
     struct locked_key key = key_of(c);
+    const uid_t user = fuse_req_ctx(fuse)->uid; /* an interrupt can free @fuse once @c waits */
     if (locked_ask(f->locked, key) < 0)
         call_discard(c, ENOLCK);
     else if (!call_wait(c))
         locked_answer(f->locked, key, 0);
-    else if (sqlite_locks_admit(encode_lock(c)) && sqlite_turns_admit(c))
+    else if (sqlite_locks_admit(encode_lock(c)) && sqlite_turns_admit(c, user))
         lock_yield_submit(c, &worker_self()->look);
 }
 

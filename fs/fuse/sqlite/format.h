@@ -34,7 +34,6 @@ uint32_t sqlite_page_size(const uint8_t *bytes, size_t size);
 
 enum sqlite_journal {
     SQLITE_JOURNAL_UNKNOWN,
-    SQLITE_JOURNAL_UNSET, /* the file is empty */
     SQLITE_JOURNAL_ROLLBACK,
     SQLITE_JOURNAL_WAL,
 };

@@ -38,8 +38,5 @@ bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr
 enum sqlite_journal sqlite_read_journal_mode(struct store_reader *reader, uint64_t ino)
 {
     uint8_t prefix[SQLITE_PREFIX_SIZE] = {0};
-    struct fs_attr attr;
-    if (store_getattr(reader, ino, &attr) == 0 && attr.size == 0)
-        return SQLITE_JOURNAL_UNSET;
     return sqlite_journal_mode(prefix, read_prefix(reader, ino, prefix));
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <uthash.h>
 #include <utlist.h>
@@ -21,6 +22,8 @@
 #define RETRY_NS_MAX (2 * NS_PER_S)
 /* From a connection's lock on the main file to its open lock. */
 #define OPENING_NS_MAX (5 * NS_PER_S)
+/* From the creation of a main file to its first transaction. */
+#define CREATION_NS_MAX (60 * NS_PER_S)
 
 /* A busy handler counts only its own sleeps, so a round trip for each of its requests would
  * multiply the timeout on a distant host. */
@@ -132,18 +135,29 @@ static void add_main_lock(void *context, uint64_t ino, const struct lock *l, boo
     struct main_locks *m = context;
     const struct frontend_config *config = &m->call->frontend->config;
     const struct fs_lock *asked = &m->call->u.lock.as;
+    if (l->node == config->node_id && l->as.id == asked->id)
+        m->is_granted |= is_held && !(l->as.flags & FS_LOCK_BROKEN); /* also if it is silent */
     if (!is_effective(l, is_held) || !sqlite_is_main_lock(&l->as))
         return;
     if (m->first_reader == 0 && l->as.end == SQLITE_MAIN_LOCK_LAST)
         m->first_reader = l->node;
-    if (l->node == config->node_id) {
-        m->is_granted |= l->as.id == asked->id;
+    if (l->node == config->node_id)
         return;
-    }
     bool precedes = !m->is_granted || l->as.end > asked->end;
     m->has_foreign = true;
     m->has_foreign_exclusive |= sqlite_excludes_readers(&l->as);
     m->has_opener |= precedes && l->time_ns + OPENING_NS_MAX > store_time_ns(config->store);
+}
+
+/* What FILE-shm shows. */
+struct memory {
+    uint64_t user;     /* the host that has the open lock, or 0 */
+    bool is_read_only; /* for the caller, which then takes the open lock only after a writer */
+};
+
+static bool is_read_only(const struct fs_attr *attr, uid_t user)
+{
+    return user != 0 && !(attr->mode & (user == attr->uid ? S_IWUSR : S_IWGRP | S_IWOTH));
 }
 
 static void note_first_user(void *context, uint64_t ino, const struct lock *l, bool is_held)
@@ -154,23 +168,34 @@ static void note_first_user(void *context, uint64_t ino, const struct lock *l, b
         *node = l->node;
 }
 
-/* Returns the host that has the open lock, or 0; or @presumed if the main file's name is unknown.
- * The search for the name scans the directory, so it is made once for each descriptor. */
-static uint64_t find_user(struct store_reader *reader, const struct call *c, uint64_t presumed)
+/* The user is @presumed if the main file's name is unknown. The search for the name scans the
+ * directory, so it is made once for each descriptor. */
+static struct memory find_memory(struct store_reader *reader, const struct call *c,
+                                 uint64_t presumed)
 {
     struct descriptor_history h = load_history(c);
     if (h.dir == 0) {
         if (store_name(reader, c->u.lock.ino, &h.dir, h.name) < 0)
-            return presumed;
+            return (struct memory){.user = presumed};
         save_history(c, &h);
     }
     char name[sizeof h.name + sizeof SQLITE_SHM_SUFFIX];
     size_t size = (size_t)snprintf(name, sizeof name, "%s" SQLITE_SHM_SUFFIX, h.name + 1);
     struct fs_attr attr;
-    uint64_t node = 0;
-    if (size <= FILE_NAME_MAX && store_lookup(reader, h.dir, name, size, &attr) == 0)
-        (void)store_file_locks(reader, attr.ino, note_first_user, &node);
-    return node;
+    struct memory memory = {0};
+    if (size <= FILE_NAME_MAX && store_lookup(reader, h.dir, name, size, &attr) == 0) {
+        (void)store_file_locks(reader, attr.ino, note_first_user, &memory.user);
+        memory.is_read_only = is_read_only(&attr, c->u.lock.turn.user);
+    }
+    return memory;
+}
+
+/* A database that stays empty serves as a lock, and its readers must not delay each other. */
+static bool is_being_created(struct store_reader *reader, const struct call *c)
+{
+    struct fs_attr attr;
+    return store_getattr(reader, c->u.lock.ino, &attr) == 0 && attr.size == 0 &&
+           attr.mtime_ns + CREATION_NS_MAX > store_time_ns(c->frontend->config.store);
 }
 
 enum database_state {
@@ -195,14 +220,14 @@ static enum database_state state_of(struct store_reader *reader, const struct ma
         return DATABASE_FREE;
     bool uses_wal =
         journal == SQLITE_JOURNAL_WAL || (journal == SQLITE_JOURNAL_UNKNOWN && has_met_user);
-    uint64_t user = find_user(reader, c, uses_wal ? m->first_reader : 0);
-    if (user)
-        return user == c->frontend->config.node_id ? DATABASE_FREE : DATABASE_TAKEN;
+    const struct memory memory = find_memory(reader, c, uses_wal ? m->first_reader : 0);
+    if (memory.user)
+        return memory.user == c->frontend->config.node_id ? DATABASE_FREE : DATABASE_TAKEN;
+    if (!m->has_opener || m->has_foreign_exclusive || memory.is_read_only)
+        return DATABASE_FREE;
     /* If two connections have read a new database, SQLite fails the `PRAGMA journal_mode = WAL` of
-     * one of them without calling its busy handler. An empty file therefore counts too. */
-    bool may_use_wal = uses_wal || journal == SQLITE_JOURNAL_UNSET;
-    bool is_opening = may_use_wal && m->has_opener && !m->has_foreign_exclusive;
-    return is_opening ? DATABASE_OPENING : DATABASE_FREE;
+     * one of them without calling its busy handler. A new file therefore counts too. */
+    return uses_wal || is_being_created(reader, c) ? DATABASE_OPENING : DATABASE_FREE;
 }
 
 struct view {
@@ -210,8 +235,8 @@ struct view {
     bool is_granted;
 };
 
-/* Reads this host's store, which may be behind. A reader without write access never takes the open
- * lock, so a request waits for openers only for a limited time. */
+/* Reads this host's store, which may be behind. A reader without write access may never take the
+ * open lock, so a request waits for openers only for a limited time. */
 static struct view examine(struct call *c)
 {
     struct main_locks m = {.call = c};
@@ -299,7 +324,7 @@ static void request_lock(struct call *c)
 }
 
 /* In the list of queued locks, neither `timeo` nor a signal with a handler ends the call. SQLite
- * would take EINTR for a refusal. */
+ * would take EINTR for a refusal. A resent request waits for a quorum, so it stays in its list. */
 static void delay(struct call *c)
 {
     struct frontend *f = c->frontend;
@@ -307,8 +332,9 @@ static void delay(struct call *c)
     bool waits = c->list && !atomic_load(&f->stopping);
     if (waits) {
         c->u.lock.awaits_local = true;
-        call_move_locked(c, &f->calls.queued);
-        request_set_wait(&c->request, WAIT_DATABASE);
+        if (!c->u.lock.is_repeat)
+            call_move_locked(c, &f->calls.queued);
+        request_set_wait(&c->request, c->u.lock.is_repeat ? WAIT_SEQUENCE : WAIT_DATABASE);
         LL_APPEND2(f->sqlite.awaiting_turn, c, later);
     }
     pthread_mutex_unlock(&f->calls.lock);
@@ -341,7 +367,7 @@ static void refuse_if_confirmed(struct call *c)
     submit(c, true, on_probed);
 }
 
-bool sqlite_turns_admit(struct call *c)
+bool sqlite_turns_admit(struct call *c, uid_t user)
 {
     struct frontend *f = c->frontend;
     const struct frontend_backend *backend = &f->config.backend;
@@ -353,6 +379,7 @@ bool sqlite_turns_admit(struct call *c)
     c->u.lock.turn = (struct call_turn){
         .complete = c->request.complete,
         .until_ns = now_ns + PATIENCE_NS,
+        .user = user,
         .is_retry = h.refusals > 0 && now_ns < h.refused_ns + RETRY_NS_MAX,
     };
     /* The previous daemon may have taken this lock, and its unlock may still be in flight. */
@@ -379,7 +406,8 @@ bool sqlite_turns_admit(struct call *c)
 bool sqlite_turns_must_yield(struct call *c, int error)
 {
     const struct call_turn *turn = &c->u.lock.turn;
-    if (!turn->complete || locked_is_told(c->frontend->locked, key_of(c)))
+    /* An unlock would also free the same bytes of the owner's other requests. */
+    if (!turn->complete || !locked_is_only_request(c->frontend->locked, key_of(c)))
         return false;
     if (error == 0)
         return examine(c).state != DATABASE_FREE;

@@ -9,9 +9,9 @@
 
 #include "fs/fuse/frontend_call.h"
 
-/* @c is an encoded lock request that has begun to wait. Returns true if the caller is to submit it.
- * Otherwise this module refuses it, or submits it later. Worker threads. */
-bool sqlite_turns_admit(struct call *c);
+/* @c is an encoded lock request of @user that has begun to wait. Returns true if the caller is to
+ * submit it. Otherwise this module refuses it, or submits it later. Worker threads. */
+bool sqlite_turns_admit(struct call *c, uid_t user);
 
 /* ---- any thread ---- */
 

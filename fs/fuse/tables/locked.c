@@ -205,6 +205,20 @@ bool locked_is_told(struct locked *l, struct locked_key key)
     return false;
 }
 
+bool locked_is_only_request(struct locked *l, struct locked_key key)
+{
+    uint32_t asking = 0;
+    LOCK_UNTIL_RETURN(l);
+    for (const struct entry *e = first_of(l, key.ino); e; e = next_of(e)) {
+        if (e->is->owner != key.owner)
+            continue;
+        if (e->is->epoch != 0)
+            return false;
+        asking += e->asking;
+    }
+    return asking == 1;
+}
+
 bool locked_has(struct locked *l, struct locked_key key)
 {
     LOCK_UNTIL_RETURN(l);

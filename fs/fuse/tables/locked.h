@@ -56,6 +56,8 @@ void locked_answer(struct locked *l, struct locked_key key, uint64_t epoch);
 void locked_tell(struct locked *l, struct locked_key key);
 /* The owner has heard that it has a lock on this file, and may still have it. */
 bool locked_is_told(struct locked *l, struct locked_key key);
+/* The owner has been granted no fcntl lock on this file, and has exactly one request in progress. */
+bool locked_is_only_request(struct locked *l, struct locked_key key);
 /* Something may be held by this owner through this handle, or is being asked for. */
 bool locked_has(struct locked *l, struct locked_key key);
 /* Nothing is held through @handle any more, but for what is being asked for. */

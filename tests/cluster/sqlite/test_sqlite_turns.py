@@ -1,5 +1,5 @@
 """Hosts take turns on a database in WAL mode: the second one waits for as long as its program asks."""
-import concurrent.futures, contextlib, errno, fcntl, os, signal, sqlite3, time
+import concurrent.futures, contextlib, errno, fcntl, os, signal, sqlite3, threading, time
 
 import light_member, outages, releases, trees
 from file_changes import range_command
@@ -9,6 +9,7 @@ from sqlite_programs import Program, use_ofd_locks
 from sqlite_users import OPEN_BYTE, await_retries, await_wait, is_waiting, requests, slots
 
 FIRST, SECOND, THIRD = 2, 3, 1
+NOBODY = 65534
 PENDING_BYTE, SHARED_RANGE = (1 << 30, 1), ((1 << 30) + 2, 510)
 PATIENT, QUERY = "PRAGMA busy_timeout = 300000", "SELECT id FROM orders"
 
@@ -284,6 +285,73 @@ def a_host_yields_to_an_opener_but_not_forever(c):
                 locker.process.end()
 
 
+def check_no_wait(c, k, process):
+    def has_returned():
+        check(not is_waiting(c, k, process.pid), "n%d waits for the database" % k)
+        return process.has_returned()
+    wait_until(has_returned, 20, "n%d gets its lock" % k)
+    return process.result()
+
+
+def open_as_nobody(directory):
+    os.chdir(directory)
+    os.setuid(NOBODY)
+    return os.open("db", os.O_RDONLY)
+
+
+@test()
+def readers_without_write_access_do_not_wait_for_each_other(c):
+    with Services() as services:
+        open_first(c, services, []).process.end() # leaves FILE-shm
+        wait_until(lambda: not outages.locks(c, SECOND), 20, "the writer's locks are gone")
+        os.chmod(c.mnt(FIRST, "db-shm"), 0o644)
+        for k in FIRST, SECOND:
+            reader = services.new().process()
+            fd = reader.call(open_as_nobody, c.mnt(k))
+            reader.begin(range_command, fd, fcntl.F_SETLK, fcntl.F_RDLCK, *SHARED_RANGE)
+            check_no_wait(c, k, reader)
+
+
+@test()
+def the_readers_of_a_database_that_stays_empty_do_not_wait(c):
+    """Programs use such a database as a lock with a shared mode."""
+    with Services() as services:
+        trees.write(c.mnt(FIRST, "db"), b"")
+        os.utime(c.mnt(FIRST, "db"), (time.time() - 120,) * 2)
+        for k in FIRST, SECOND:
+            reader = Program(services.new(), c.mnt(k, "db"))
+            reader.begin("BEGIN", "SELECT * FROM sqlite_master")
+            check_no_wait(c, k, reader.process)
+
+
+def begin_thread(*arguments):
+    threading.Thread(target=range_command, args=arguments).start()
+
+
+@test()
+def a_request_that_yields_leaves_the_lock_of_another_thread(c):
+    """Both threads get the pending byte before their host learns of it. An unlock by one would free it for both."""
+    leader = c.leader()
+    k, reserved_byte = leader % 3 + 1, (PENDING_BYTE[0] + 1, 1)
+    def pending_locks():
+        return [lock for lock in outages.locks(c, leader) if lock["start"] == PENDING_BYTE[0]]
+    with Services() as services:
+        Program(services.new(), c.mnt(leader, "db")).create("wal").close()
+        opener, threads = Locker(c, services, leader), Locker(c, services, k)
+        opener.begin(reserved_byte, fcntl.F_WRLCK).result()
+        threads.process.call(begin_thread, threads.fd, fcntl.F_SETLKW, fcntl.F_RDLCK, PENDING_BYTE[0], 2)
+        wait_until(pending_locks, 20, "the first thread waits")
+        opener.begin(SHARED_RANGE).result()
+        with outages.deafness(c, k):
+            threads.begin(PENDING_BYTE)
+            wait_until(lambda: len(pending_locks()) == 2, 20, "the second thread is granted its lock")
+            opener.begin(reserved_byte, fcntl.F_UNLCK).result()
+        for byte in 0, 1: # the first follows the grants, and the second any unlock
+            Locker(c, services, k).begin((byte, 1)).result()
+        check(opener.begin(PENDING_BYTE, fcntl.F_WRLCK).errno() == errno.EAGAIN, "a granted lock is gone")
+        threads.process.result()
+
+
 @test()
 def hosts_take_turns_on_an_encrypted_database(c):
     with Services() as services:
@@ -362,6 +430,22 @@ def a_wait_survives_restarts_of_both_daemons(c):
         await_wait(c, SECOND, second.process.pid)
         first.close()
         check(second.process.result() == orders, "the second host misses commits")
+
+
+@test()
+def timeo_ends_a_resent_request_without_a_quorum(c):
+    """The next daemon delays the request until the inherited commands have ended, which needs a quorum."""
+    outages.need_takeover()
+    with Services() as services:
+        open_first(c, services, [])
+        c.mount_with(SECOND, "timeo=4")
+        second, other = Locker(c, services, SECOND), Locker(c, services, SECOND)
+        await_wait(c, SECOND, second.begin(PENDING_BYTE).pid)
+        with outages.cut(c, SECOND):
+            check(other.begin((0, 1)).errno() == errno.EIO, "a lock needs no quorum") # its command stays in flight
+            os.kill(c.pid(SECOND), signal.SIGKILL)
+            wait_until(second.process.has_returned, 10, "timeo ends the request")
+            check(second.process.errno() == errno.EIO, "the request has not timed out")
 
 
 @test()
