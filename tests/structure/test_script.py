@@ -8,7 +8,7 @@ RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/cluster/run", "tests/comp
            "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
            "tests/mutants/run-storage", "tests/mutants/run-named", "bin/ctest"]
 TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
-         "scripts/can-mount", "packaging/static/build", "bin/tar"]
+         "scripts/can-mount", "packaging/static/build", "tests/packaging/released-archive", "bin/tar"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.
 # The file `edit` names a file that each call changes.
 RUNNER = """#!/bin/bash
@@ -19,6 +19,7 @@ failures=0 result="   Passed"
 [[ $call != *--journal*"--without quick"* ]] || tests/cluster/two-tests "$4"
 [[ ! -e edit ]] || echo edited >>"$(<edit)"
 [[ $0 != *ctest ]] || echo "1/1 Test #7: model_a .....$result    0.01 sec"
+[[ $failures = 0 ]] || echo "100% tests passed, 0 tests failed out of 9" # in the output of the failed program
 [[ ! -e hang || $call != *"$(<hang)"* ]] || { touch hanging && exec sleep 1000; }
 [[ $0 == *ctest ]] && echo "50% tests passed, $failures tests failed out of 1" || echo "1 passed, 0 failed"
 """
@@ -121,6 +122,10 @@ def check_gate():
     assert "SCHED_IDLE" not in priority and int(priority.split()[-1]) == os.nice(0), "the builds have " + priority
     commit("another message")
     assert test("--gate")[2:] == (seeds, calls), "the gate depends on the commit"
+    Path("fail").write_text("-L ^(structure)")
+    code, output, _, _ = test("structure")
+    os.unlink("fail")
+    assert code == 1 and output.endswith("\n0 passed, 1 failed\n"), output
 
 
 def check_without_mounts():
