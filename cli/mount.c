@@ -37,10 +37,10 @@ static const char mount_usage[] =
     "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--keep-options] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
-    "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, buffered,\n"
-    "                            parallel, and generic mount(8) options. They are added to\n"
-    "                            those of a dead mount or of /etc/fstab, unless one of them\n"
-    "                            is defaults\n"
+    "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, relaxed,\n"
+    "                            buffered, parallel, and generic mount(8) options. They are\n"
+    "                            added to those of a dead mount or of /etc/fstab, unless one\n"
+    "                            of them is defaults\n"
     "  --keep-options            also keep the options of a mount that was unmounted\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 

@@ -248,6 +248,8 @@ static const char *ignored_option(const struct mount_options *o, const msgpack_o
         return "cache=none";
     if (o->is_buffered && !admin_get_bool(reply, "buffered", false))
         return "the option buffered";
+    if (o->is_relaxed && !admin_get_bool(reply, "relaxed", false))
+        return "the option relaxed";
     if (o->is_parallel && !admin_get_bool(reply, "parallel", false))
         return "the option parallel";
     return o->fallback_ns != admin_get_u64(reply, "fallback_ns", 0) ? "fallback=" : NULL;
@@ -260,7 +262,7 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     struct buffer params = {0};
     char options[1024];
     options_print(&m->options, options, sizeof options);
-    pack_map(&params, 11);
+    pack_map(&params, 12);
     pack_key_text(&params, "dir", m->dir);
     pack_key_bool(&params, "read_only", (m->options.flags & MS_RDONLY) != 0);
     pack_key_bool(&params, "keeps_atimes", (m->options.flags & (MS_RDONLY | MS_NOATIME)) != 0);
@@ -268,6 +270,7 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     pack_key_u64(&params, "fallback_ns", m->options.fallback_ns);
     pack_key_bool(&params, "cache_none", m->options.cache_none);
     pack_key_bool(&params, "buffered", m->options.is_buffered);
+    pack_key_bool(&params, "relaxed", m->options.is_relaxed);
     pack_key_bool(&params, "parallel", m->options.is_parallel);
     pack_key_text(&params, "options", options);
     pack_key_u64(&params, "name_probe", name_probe);
@@ -440,6 +443,8 @@ static const char *changed_fixed_option(const struct mounting *m)
         return "timeo=";
     if (o->fallback_given && (is_unknown || o->fallback_ns != now.fallback_ns))
         return "fallback=";
+    if (o->is_relaxed && !now.is_relaxed)
+        return "relaxed";
     if (o->is_parallel && !now.is_parallel)
         return "parallel";
     return o->is_buffered && !now.is_buffered ? "buffered" : NULL;

@@ -186,6 +186,10 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
         o->is_buffered = true;
         return 0;
     }
+    if (text_is(text, size, "relaxed")) {
+        o->is_relaxed = true;
+        return 0;
+    }
     if (text_is(text, size, "parallel")) {
         o->is_parallel = true;
         return 0;
@@ -200,8 +204,8 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
         return 0;
     snprintf(error, error_size,
              "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=none, "
-             "fallback=SECONDS, buffered, parallel, allow_other and the generic options of "
-             "mount(8)",
+             "fallback=SECONDS, relaxed, buffered, parallel, allow_other and the generic options "
+             "of mount(8)",
              (int)size, text);
     return -EINVAL;
 }
@@ -258,6 +262,8 @@ void options_print(const struct mount_options *o, char *text, size_t room)
                  o->contexts);
     if (o->is_buffered && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",buffered");
+    if (o->is_relaxed && (size_t)size < room)
+        size += snprintf(text + size, room - (size_t)size, ",relaxed");
     if (o->is_parallel && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",parallel");
     if (o->fallback_ns > 0 && (size_t)size < room) /* older programs refuse the option */

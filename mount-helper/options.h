@@ -14,6 +14,7 @@ struct mount_options {
     char contexts[512];  /* the SELinux options, each after a comma */
     bool cache_none;     /* reads bypass the page cache */
     bool is_buffered;    /* a remount cannot change it */
+    bool is_relaxed;     /* a remount cannot change it */
     bool is_parallel;    /* a remount cannot change it */
     bool cache_given;    /* a remount cannot change it */
     bool timeo_given;    /* a remount cannot change it */

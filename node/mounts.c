@@ -28,7 +28,7 @@ struct mounting {
     struct admin_request *request; /* NULL: the mount of a former daemon goes on */
     int fd;
     char dir[MOUNT_DIR_SIZE];
-    bool read_only, keeps_atimes, is_direct, is_buffered, is_parallel;
+    bool read_only, keeps_atimes, is_direct, is_buffered, is_relaxed, is_parallel;
     uint64_t timeo_ns, fallback_ns;
     enum name_probe name_probe;
     enum uring_probe uring_probe;
@@ -55,6 +55,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.timeo_ns = m->timeo_ns;
     e->name_probe = m->name_probe;
     e->uring_probe = m->uring_probe;
+    e->is_relaxed = m->is_relaxed;
     e->is_parallel = m->is_parallel;
     e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
@@ -119,6 +120,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .lost_pages = h->takeover ? &h->takeover->lost_pages : NULL,
         .is_direct = m->is_direct,
         .is_buffered = m->is_buffered,
+        .is_relaxed = m->is_relaxed,
         .is_parallel = m->is_parallel,
         .streams = writebehind_streams(h->writebehind),
         .resumes = !m->request,
@@ -143,6 +145,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     memcpy(h->mount.dir, m->dir, sizeof h->mount.dir);
     h->mount.read_only = m->read_only;
     h->mount.is_buffered = m->is_buffered;
+    h->mount.is_relaxed = m->is_relaxed;
     h->mount.is_parallel = m->is_parallel;
     pthread_mutex_lock(&h->mount.lock);
     h->mount.frontend = f;
@@ -160,8 +163,9 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 4);
+    pack_map(&result, 5);
     pack_key_bool(&result, "buffered", m->is_buffered);
+    pack_key_bool(&result, "relaxed", m->is_relaxed);
     pack_key_bool(&result, "parallel", m->is_parallel);
     pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);
@@ -184,6 +188,7 @@ int mounts_resume(struct node *n, int fd)
                          .is_direct = e->mount.is_direct,
                          .is_buffered =
                              (e->layout & ~TAKEOVER_HAS_SQLITE) == TAKEOVER_LAYOUT_BUFFERED,
+                         .is_relaxed = e->is_relaxed,
                          .is_parallel = e->is_parallel,
                          .fallback_ns = e->fallback.after_ns,
                          .name_probe = e->name_probe,
@@ -321,6 +326,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->keeps_atimes = admin_get_bool(params, "keeps_atimes", false);
     m->is_direct = admin_get_bool(params, "cache_none", false);
     m->is_buffered = admin_get_bool(params, "buffered", false);
+    m->is_relaxed = admin_get_bool(params, "relaxed", false);
     m->is_parallel = admin_get_bool(params, "parallel", false);
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
     m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);

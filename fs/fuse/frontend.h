@@ -134,6 +134,7 @@ struct frontend_config {
     struct lost_pages_memory *lost_pages;  /* NULL without `kept` */
     struct streams *streams;               /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
+    bool is_relaxed;                       /* the mount option */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
     bool has_new_node_id;   /* that daemon had another one, because the log was lost */

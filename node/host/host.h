@@ -108,7 +108,7 @@ struct mount {
     pthread_mutex_t lock; /* guards `frontend`: the store thread uses it, the loop replaces it */
     struct frontend *frontend; /* NULL: not mounted */
     char dir[MOUNT_DIR_SIZE];
-    bool read_only, is_buffered, is_parallel;
+    bool read_only, is_buffered, is_relaxed, is_parallel;
     bool is_sync;    /* each change must be durable before its call returns */
     bool is_failing; /* calls fail or wait; reported to the members */
     bool awaits_first_quorum;

@@ -95,6 +95,7 @@ struct takeover_state {
     /* Versions up to 1.0.0 erase the fields from here on. */
     struct current_pages current_pages[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
     struct lost_pages_memory lost_pages;
+    bool is_relaxed; /* the mount option */
 };
 static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");

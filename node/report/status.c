@@ -333,6 +333,7 @@ static void pack_mount(struct buffer *b, const struct host *h)
     pack_key_text(b, "dir", h->mount.dir);
     pack_key_bool(b, "read_only", h->mount.read_only);
     pack_key_bool(b, "buffered", h->mount.is_buffered);
+    pack_key_bool(b, "relaxed", h->mount.is_relaxed);
     pack_key_bool(b, "parallel", h->mount.is_parallel);
     pack_key_bool(b, "fallback", v.has_fallen_back);
     pack_key_bool(b, "detached", !frontend_is_mounted(h->mount.frontend));

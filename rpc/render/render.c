@@ -191,8 +191,9 @@ static void render_mount(FILE *out, const msgpack_object *status)
     }
     uint64_t waiting = admin_get_u64(mount, "waiting", 0);
     int size =
-        snprintf(line, sizeof line, "%s%s%s%s%s",
+        snprintf(line, sizeof line, "%s%s%s%s%s%s",
                  admin_get_text(mount, "dir", dir, sizeof dir, "-"),
+                 admin_get_bool(mount, "relaxed", false) ? ", relaxed" : "",
                  admin_get_bool(mount, "buffered", false) ? ", buffered" : "",
                  admin_get_bool(mount, "parallel", false) ? ", parallel" : "",
                  admin_get_bool(mount, "read_only", false) ? ", read-only" : "",

@@ -179,3 +179,14 @@ Test(options, what_is_printed_reads_as_the_same)
     cr_expect_eq(again.flags, o.flags);
     cr_expect_eq(again.timeo_ns, o.timeo_ns);
 }
+
+Test(options, relaxed_is_printed_for_the_holder_and_does_not_imply_buffered)
+{
+    struct mount_options o = {0}, again = {0};
+    char error[256] = "", text[256];
+    cr_assert_eq(options_parse("relaxed", false, &o, error, sizeof error), 0, "%s", error);
+    options_print(&o, text, sizeof text);
+    cr_assert_eq(options_parse(text, false, &again, error, sizeof error), 0, "%s: %s", text, error);
+    cr_expect(again.is_relaxed);
+    cr_expect_not(again.is_buffered);
+}
