@@ -107,6 +107,7 @@ static const struct layout {
     [FS_YIELD] = {"yield", HAS_NUMBERED, LEVEL_THIRD},
     [FS_WANT] = {"want", HAS_TERM | HAS_PARENT, LEVEL_THIRD},
     [FS_END] = {"end", HAS_NUMBERED, LEVEL_THIRD},
+    [FS_SKIP] = {"skip", HAS_NUMBERED, LEVEL_LATE_CHANGES},
     [FS_QUOTA_SET] = {"quota-set", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_OFFSET | HAS_SIZE,
                       LEVEL_SIXTH},
     [FS_QUOTA_REMOVE] = {"quota-remove", HAS_INO | NEEDS_INO, LEVEL_SIXTH},
@@ -140,7 +141,11 @@ static const struct layout {
     [FS_STRIPPED_WRITE_CODE] = {NULL}, /* reserved: it decodes as FS_WRITE */
 };
 
-enum { VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1 }; /* `service` follows the op's byte */
+enum {
+    VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1, /* `service` follows the op's byte */
+    VERSION_LATE = FS_COMMAND_VERSION + 2,         /* `service` and `late` follow it */
+};
+enum { AHEAD_HEADER_SIZE = 8 + 4 }; /* the time and the size before each change of an FS_AHEAD */
 
 #define THROUGH_BIT 0x80u /* of the op's byte: `through` follows */
 
@@ -180,6 +185,11 @@ bool fs_op_is_fenceable(enum fs_op op)
            op == FS_COPY || op == FS_SNAPSHOT_COPY || op == FS_LOCK;
 }
 
+bool fs_command_can_be_late(const struct fs_command *c)
+{
+    return c->op == FS_WRITE || (c->op == FS_SETATTR && !(c->set & FS_SET_SIZE));
+}
+
 uint64_t fs_command_expires(const struct fs_command *c)
 {
     if (c->op == FS_RETURN)
@@ -195,6 +205,8 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (c->late.generation)
+        return LEVEL_LATE_CHANGES;
     if ((c->op == FS_SNAPSHOT_DELETE || c->op == FS_SNAPSHOT_EXPIRE) && c->slot)
         return LEVEL_CONDITIONS;
     if (c->set & FS_SET_UNOPENED)
@@ -296,11 +308,19 @@ size_t fs_command_encode(const struct fs_command *c, void *bytes, size_t room)
     const struct layout *l = layout_of(c->op);
     ASSERT(l != NULL);
     struct writer w = writer_of(bytes, room);
-    write_u8(&w, c->has_service ? VERSION_WITH_SERVICE : FS_COMMAND_VERSION);
+    bool is_late = c->late.generation != 0;
+    write_u8(&w, is_late          ? VERSION_LATE
+                 : c->has_service ? VERSION_WITH_SERVICE
+                                  : FS_COMMAND_VERSION);
     unsigned code = c->is_stripped ? (unsigned)FS_STRIPPED_WRITE_CODE : c->op;
     write_u8(&w, (uint8_t)(code | (c->through ? THROUGH_BIT : 0u)));
-    if (c->has_service)
+    if (c->has_service || is_late)
         write_u16(&w, c->service);
+    if (is_late) {
+        write_u64(&w, c->late.generation);
+        write_u64(&w, c->late.number);
+        write_u64(&w, c->late.slot);
+    }
     write_u32(&w, c->uid);
     write_u32(&w, c->gid);
     if (c->through)
@@ -412,6 +432,7 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !(c->op == FS_RETURN && c->node == c->former) &&
            !(c->op == FS_FENCE_END && c->data_size % 2 != 0) &&
            (!c->has_service || fs_op_is_fenceable(c->op)) &&
+           (!c->late.generation || fs_command_can_be_late(c)) &&
            !(c->op == FS_RAISE_LEVEL && c->data_size % READY_SIZE != 0);
 }
 
@@ -426,11 +447,17 @@ int fs_command_decode(const void *bytes, size_t size, struct fs_command *c)
     if (c->is_stripped)
         op = (op & THROUGH_BIT) | FS_WRITE;
     const struct layout *l = layout_of(op & ~THROUGH_BIT);
-    c->has_service = version == VERSION_WITH_SERVICE;
+    c->has_service = version == VERSION_WITH_SERVICE || version == VERSION_LATE;
     if ((version != FS_COMMAND_VERSION && !c->has_service) || !l)
         return -EBADMSG;
     if (c->has_service)
         c->service = cursor_u16(&r);
+    if (version == VERSION_LATE) {
+        c->late.generation = cursor_u64(&r);
+        c->late.number = cursor_u64(&r);
+        c->late.slot = cursor_u64(&r);
+        r.failed |= c->late.generation == 0;
+    }
     c->op = (enum fs_op)(op & ~THROUGH_BIT);
     c->uid = cursor_u32(&r);
     c->gid = cursor_u32(&r);
@@ -454,10 +481,22 @@ size_t fs_ahead_put(void *data, size_t size, size_t room, uint64_t time_ns, cons
     return w.failed ? 0 : size + w.size;
 }
 
+size_t fs_ahead_encode(void *data, size_t room, uint64_t time_ns, const struct fs_command *change)
+{
+    if (room < AHEAD_HEADER_SIZE)
+        return 0;
+    size_t size =
+        fs_command_encode(change, (uint8_t *)data + AHEAD_HEADER_SIZE, room - AHEAD_HEADER_SIZE);
+    struct writer w = writer_of(data, AHEAD_HEADER_SIZE);
+    write_u64(&w, time_ns);
+    write_u32(&w, (uint32_t)size);
+    return size ? w.size + size : 0;
+}
+
 int fs_ahead_decode(const void *bytes, size_t size, struct fs_command *c)
 {
     int rc = fs_command_decode(bytes, size, c);
-    return rc == 0 && (layouts[c->op].has & IS_MADE_AHEAD) ? 0 : -EBADMSG;
+    return rc == 0 && (layouts[c->op].has & IS_MADE_AHEAD) && !c->late.generation ? 0 : -EBADMSG;
 }
 
 /* Take the bytes of the next change off @data; NULL: there are none. */

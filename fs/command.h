@@ -97,6 +97,9 @@ enum fs_op {
     FS_WANT = 46,  /* term parent(an inode that it has claimed): its host is to yield */
     FS_END = 47,   /* term number(of the last change that was applied of it): it is over, unless
                       there was another one since, which is EAGAIN */
+    /* From LEVEL_LATE_CHANGES on: term number. That late change is given up (struct fs_late).
+     * EALREADY: it is not the next one */
+    FS_SKIP = 82,
     FS_WORK_AHEAD = 48, /* flags(FS_WORK_*): whether hosts may claim anything from now on. EALREADY:
                            it is so, or was decided before */
     /* Write-behind losses (fs/store/read/loss_list.h). From LEVEL_FOURTH on. */
@@ -250,6 +253,15 @@ enum {
 enum { FS_GROUPS_MAX = 1024 };
 #define FS_GROUP_ANY UINT32_MAX /* in `groups`: the caller is privileged */
 
+/* From LEVEL_LATE_CHANGES on, this makes an FS_WRITE, or an FS_SETATTR without a size, a late change:
+ * its call has returned, but its claim generation has ended without it (fs/apply/apply_late.h). A
+ * late change always has a service. */
+struct fs_late {
+    uint64_t generation; /* 0: the change is not late */
+    uint64_t number;     /* in that generation */
+    uint64_t slot;       /* in which the generation still had the file */
+};
+
 struct fs_command {
     enum fs_op op;
     union {
@@ -261,6 +273,7 @@ struct fs_command {
                          was broken. 0: none; any op */
     bool has_service; /* from LEVEL_SEVENTH on; any op */
     uint16_t service; /* of the caller (consensus/state/fences.h) */
+    struct fs_late late;
     /* Fields that share a union are encoded at the same place. */
     union {
         uint64_t ino, term;
@@ -312,6 +325,8 @@ uint64_t fs_command_inode(const struct fs_command *c);
  * no room. So the data of two become those of one, one behind the other. */
 size_t fs_ahead_put(void *data, size_t size, size_t room, uint64_t time_ns, const void *change,
                     size_t change_size);
+/* Encodes @change as the only change in the data of an FS_AHEAD. Returns as fs_ahead_put(). */
+size_t fs_ahead_encode(void *data, size_t room, uint64_t time_ns, const struct fs_command *change);
 /* Take the next change off @data, of which there is one. 0; -EBADMSG: it is none that can be made
  * ahead. */
 int fs_ahead_take(struct cursor *data, uint64_t *time_ns, struct fs_command *c);
@@ -328,6 +343,8 @@ uint32_t fs_op_level(enum fs_op op);
 uint32_t fs_command_level(const struct fs_command *c);
 /* Returns true if a fence refuses @op: it changes files or requests a lock for a program. */
 bool fs_op_is_fenceable(enum fs_op op);
+/* Returns true if @c is of a kind that can be late. */
+bool fs_command_can_be_late(const struct fs_command *c);
 /* Returns the node whose session @c may expire, or 0. */
 uint64_t fs_command_expires(const struct fs_command *c);
 bool fs_command_asks_sync(const struct fs_command *c);

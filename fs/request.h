@@ -26,7 +26,11 @@ struct claimed {
     uint64_t term, dir;
 };
 
-/* The part of a request in buffered writes (fs/writebehind/streams.h). */
+/* The low bits of a descriptor's handle increase with each open. */
+enum { HANDLE_NUMBER_BITS = 48 };
+#define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
+
+/* The part of a request in buffered writes (fs/writebehind/streams.h) and in early changes. */
 struct request_stream {
     enum stream_role {
         STREAM_NONE,       /* it waits for all earlier buffers, and then proceeds as usual */
@@ -34,9 +38,11 @@ struct request_stream {
         STREAM_CORE_WRITE, /* it may be buffered anywhere */
         STREAM_FLUSH,      /* it has no bytes, and only waits for all earlier buffers */
         STREAM_SEND,       /* it writes a buffer */
+        STREAM_EARLY,      /* as STREAM_NONE, but it may return before it is confirmed */
     } role;
     uint64_t handle;  /* the request fails if data of this descriptor was refused; 0: none */
-    uint16_t service; /* of the caller of a write that may be buffered */
+    uint64_t ino;     /* of an early change, or of a descriptor that is open for writing */
+    uint16_t service; /* of the caller of a change that may be buffered or early */
 };
 
 /* A write that may have RWF_APPEND (fs/fuse/ops/append.h). All zeros for any other request. */

@@ -103,6 +103,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */
     case FS_YIELD:
+    case FS_SKIP:
     case FS_WORK_AHEAD:
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:

@@ -337,6 +337,8 @@ static int open_ahead(struct node *n)
                                             .context = n,
                                             .passed_command = threads_passed_command,
                                             .record_loss = threads_record_loss,
+                                            .on_refused = threads_on_refused,
+                                            .is_database = threads_is_database,
                                             .fetch = threads_fetch,
                                             .on_stopped = threads_on_stopped};
     int rc = writebehind_new(&edges, h->config.node_id, n->heritage.ahead, &h->writebehind);

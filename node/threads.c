@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/scoped_lock.h"
 #include "fs/fuse/inotify/replay.h"
 #include "node/engine/clock_pause.h"
 #include "node/host/room.h"
@@ -330,6 +331,20 @@ void threads_on_change(void *context, const struct fs_change *change)
 void threads_record_loss(void *context, uint64_t generation, uint64_t changes)
 {
     losses_record(&((struct node *)context)->losses, generation, changes);
+}
+
+uint64_t threads_on_refused(void *context, uint64_t ino)
+{
+    struct mount *m = &((struct node *)context)->host.mount;
+    LOCK_UNTIL_RETURN(m);
+    return m->frontend ? frontend_on_refused(m->frontend, ino) : 0;
+}
+
+bool threads_is_database(void *context, uint64_t ino)
+{
+    struct mount *m = &((struct node *)context)->host.mount;
+    LOCK_UNTIL_RETURN(m);
+    return m->frontend && frontend_has_database(m->frontend, ino);
 }
 
 static void on_committed(void *context)

@@ -7,6 +7,7 @@
 #include "base/debug_assert.h"
 #include "base/level.h"
 #include "fs/apply/apply_fence.h"
+#include "fs/apply/apply_late.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_reserve.h"
 #include "fs/apply/fence_invariants.h"
@@ -112,6 +113,7 @@ static int (*const operations[])(struct apply *a) = {
     [FS_YIELD] = apply_yield,
     [FS_WANT] = apply_want,
     [FS_END] = apply_end,
+    [FS_SKIP] = apply_skip,
     [FS_WORK_AHEAD] = apply_work_ahead,
     [FS_RECORD_LOSS] = apply_record_loss,
     [FS_ACKNOWLEDGE_LOSSES] = apply_acknowledge_losses,
@@ -133,10 +135,8 @@ static int (*const operations[])(struct apply *a) = {
     [FS_SET_STALE_ACCESS] = apply_set_stale_access,
 };
 
-static int apply_command(struct apply *a)
+static int check_and_perform(struct apply *a)
 {
-    if (fs_command_level(a->c) > a->s->membership.level)
-        return EINVAL;
     int rc = apply_check_fences(a);
     if (rc == 0 && a->c->through)
         rc = apply_check_handle(a);
@@ -152,6 +152,13 @@ static int apply_command(struct apply *a)
     if (rc == 0 && apply_has_written(a, next_ino))
         rc = apply_add_writer(a, a->outcome->attr.ino);
     return rc;
+}
+
+static int apply_command(struct apply *a)
+{
+    if (fs_command_level(a->c) > a->s->membership.level)
+        return EINVAL;
+    return a->c->late.generation ? apply_late(a, check_and_perform) : check_and_perform(a);
 }
 
 /* Turn apply's answer into an outcome. What an agreed error leaves of the outcome is the error

@@ -3,7 +3,7 @@
  * Invariant: a quota's usage plus the unspent grants of open claim generations grows only up to its
  * limit. A write-behind change spends an upper bound of its growth that depends on the command and
  * the file size alone, so the write buffer and the store subtract the same amount. Only a restore
- * (FS_GID_RESTORE) can exceed a limit. */
+ * (FS_GID_RESTORE) and a late change (fs/apply/apply_late.h) can exceed a limit. */
 #include "fs/apply/apply_quota.h"
 
 #include <errno.h>
@@ -277,7 +277,7 @@ int apply_quota_check_new(struct apply *a, const struct inode *dir, struct inode
 int apply_quota_check_copy(struct apply *a, const struct inode *inode, uint64_t offset,
                            uint64_t size, const struct quota_source *source)
 {
-    if (inode->quota == 0 || size == 0)
+    if (inode->quota == 0 || size == 0 || (a->c && a->c->late.generation))
         return 0;
     /* Within one chunk of a file, a copy can turn a hole of its own source into stored zeroes. */
     bool is_same_file = source && source->s == a->s && source->data == inode->data;

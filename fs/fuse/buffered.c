@@ -14,17 +14,31 @@ static bool begins_core(const struct fs_command *write, int flags, pid_t thread)
            memcmp(write->data, ELFMAG, SELFMAG) == 0 && caller_dumps_core(thread);
 }
 
+struct request_stream buffered_descriptor(uint64_t ino, uint64_t handle)
+{
+    return (struct request_stream){.handle = handle, .ino = handle_is_writable(handle) ? ino : 0};
+}
+
+int buffered_error(const struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    return streams_descriptor_error(f->config.streams, buffered_descriptor(ino, handle).ino, handle);
+}
+
 struct request_stream buffered_classify(fuse_req_t fuse, const struct fs_command *command,
                                         int flags)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     pid_t thread = fuse_req_ctx(fuse)->pid;
+    const struct request_stream descriptor = buffered_descriptor(command->ino, command->through);
     if (command->op != FS_WRITE)
-        return (struct request_stream){.handle = command->through};
+        return descriptor;
     if (begins_core(command, flags, thread) ||
         (f->config.resumes && streams_is_core(f->config.streams, command->through)))
         stream_files_on_core(&f->stream_files, command->ino, command->through);
-    return stream_files_on_write(&f->stream_files, command, flags, thread, clock_now_ns());
+    struct request_stream stream =
+        stream_files_on_write(&f->stream_files, command, flags, thread, clock_now_ns());
+    stream.ino = descriptor.ino;
+    return stream;
 }
 
 void buffered_on_emptied(struct frontend *f, uint64_t ino)
@@ -51,7 +65,7 @@ void buffered_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     if (!must_wait(f, handle)) {
-        fuse_reply_err(fuse, streams_handle_error(f->config.streams, handle));
+        fuse_reply_err(fuse, buffered_error(f, ino, handle));
         return;
     }
     struct call *c = call_new(f, fuse, 0);
@@ -60,7 +74,8 @@ void buffered_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
     c->is_sync = c->is_close = true;
     c->u.read = (struct read_op){.what = "close", .ino = ino};
     c->request.complete = on_flushed;
-    c->request.stream = (struct request_stream){.role = STREAM_FLUSH, .handle = handle};
+    c->request.stream = buffered_descriptor(ino, handle);
+    c->request.stream.role = STREAM_FLUSH;
     if (call_wait(c))
         f->config.backend.sync(f->config.backend.context, &c->request);
 }

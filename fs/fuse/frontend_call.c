@@ -8,8 +8,10 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "fs/fuse/buffered.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/refused_pages.h"
+#include "fs/fuse/relaxed.h"
 #include "fs/fuse/system/caller.h"
 
 enum { SIGNAL_CHECKS_MAX = 32 }; /* per tick */
@@ -72,11 +74,13 @@ void call_submit_unlock(struct call *c)
 int call_unlock_error(const struct call *c)
 {
     const struct frontend_config *config = &c->frontend->config;
-    if (!config->is_buffered)
+    if (!config->is_buffered && !config->is_relaxed)
         return 0;
-    if (streams_first(config->streams) <= c->u.lock.last_buffer)
+    if ((config->is_buffered && streams_first(config->streams) <= c->u.lock.last_buffer) ||
+        relaxed_is_unconfirmed(c->frontend, c->u.lock.last_returned))
         return EIO;
-    return c->op == FS_LOCK_LEAVE ? streams_handle_error(config->streams, c->u.lock.as.handle) : 0;
+    return c->op == FS_LOCK_LEAVE ? buffered_error(c->frontend, c->u.lock.ino, c->u.lock.as.handle)
+                                  : 0;
 }
 
 void unlocks_hold(struct call_lists *l)

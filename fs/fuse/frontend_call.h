@@ -116,6 +116,7 @@ struct call {
             uint64_t ino, epoch; /* epoch: of the session in which it is queued; 0: it is not */
             uint64_t revocations; /* for locked_renew() */
             uint64_t last_buffer; /* of streams, when an unlock began */
+            uint64_t last_returned; /* of early changes, likewise */
             uint64_t patience_ns; /* of a request without FS_LOCK_WAIT */
             struct call *change;  /* that follows this PID lock or probe; this call owns it */
             verdict_fn *on_verdict; /* receives `change` */

@@ -65,7 +65,7 @@ struct worker {
     struct locker {
         uint64_t handle, owner;
     } lockers[7]; /* a prime: handles are mostly even */
-    /* The services of the threads that have locked lately, by handle. */
+    /* The services of the threads that have locked or written early lately, by handle. */
     struct locking_thread {
         uint64_t handle;
         pid_t thread;
@@ -150,6 +150,8 @@ struct database_names {
         _Atomic uint64_t ino;
         uint64_t dir;
         char name[FILE_NAME_MAX + 1];
+        _Atomic bool has_displaced_wal; /* a FILE-wal that the kernel held has lost this entry */
+        _Atomic uint64_t searched_ino;  /* the store has shown that this is no FILE-wal */
     } at[1021];
     /* The processes that were found to have no descriptor of a main file on an ended mount. */
     struct searched_process {

@@ -229,6 +229,12 @@ uint16_t opener_service(fuse_req_t fuse, int flags)
     return service_of_thread(thread, f->config.service_rules).number;
 }
 
+bool frontend_is_inherited(struct frontend *f, uint64_t ino)
+{
+    return f->config.resumes &&
+           (!atomic_load(&f->caches.may_grant) || inode_refs_is_supposed(f->config.inodes, ino));
+}
+
 /* After a takeover, a file that the kernel already held may have unknown descriptors. */
 static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_info *file)
 {
@@ -260,6 +266,9 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
     refused_pages_on_release(f, ino);
     stream_files_on_release(&f->stream_files, ino, handle);
     streams_on_release(f->config.streams, handle);
+    if (streams_have_errors(f->config.streams) && !open_files_are_incomplete(f->open_files) &&
+        !open_files_have(f->open_files, ino, USE_WRITE))
+        streams_on_file_closed(f->config.streams, ino);
     uring_on_release(&f->uring_guard, handle);
 }
 

@@ -43,6 +43,9 @@ uint64_t next_handle(const struct frontend *f, int flags);
 bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
                     size_t size);
 
+/* The kernel may have got @ino from a previous daemon. */
+bool frontend_is_inherited(struct frontend *f, uint64_t ino);
+
 /* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
 enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
 

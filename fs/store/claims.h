@@ -35,7 +35,7 @@ struct inode;
 struct host_term {
     uint64_t node;
     uint64_t number;
-    uint64_t ahead; /* how many of its changes have been applied */
+    uint64_t ahead; /* how many of its changes have been applied, or were late and are skipped */
     /* A claimed inode that another host waits for. The root stands for all; 0 for none. */
     uint64_t wanted;
     uint64_t ino, cookie; /* each reserved range starts just above this number */

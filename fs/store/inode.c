@@ -16,8 +16,9 @@ enum {
     CLAIMED_VERSION = 2, /* `claim` follows */
     QUOTA_VERSION = 3,   /* `claim`, which may be 0, and `quota` follow */
     MARKED_VERSION = 4,  /* both, which may be 0, and the mark follow */
+    CHANGES_VERSION = 5, /* all three, which may be 0, and the two changes follow */
     INODE_SIZE = 1 + 7 * 4 + 11 * 8,
-    INODE_SIZE_MAX = INODE_SIZE + 2 * 8 + 4,
+    INODE_SIZE_MAX = INODE_SIZE + 2 * 8 + 4 + 4 * 8,
     CACHE_SIZE = 1024, /* a power of two */
 };
 
@@ -64,13 +65,37 @@ int inode_cache_load(struct store *s)
     return rc == -ENOENT ? 0 : rc;
 }
 
+static uint8_t version_of(const struct inode *i)
+{
+    if (i->data_change.slot || i->attr_change.slot)
+        return CHANGES_VERSION;
+    if (i->attr.mark)
+        return MARKED_VERSION;
+    if (i->quota)
+        return QUOTA_VERSION;
+    return i->claim ? CLAIMED_VERSION : INODE_VERSION;
+}
+
+static void put_change(struct writer *w, struct inode_change change)
+{
+    write_u64(w, change.slot);
+    write_u64(w, change.author);
+}
+
+static struct inode_change get_change(struct cursor *c, uint8_t version)
+{
+    struct inode_change change = {.slot = 0};
+    if (version >= CHANGES_VERSION) {
+        change.slot = cursor_u64(c);
+        change.author = cursor_u64(c);
+    }
+    return change;
+}
+
 static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
 {
     struct writer w = writer_of(bytes, INODE_SIZE_MAX);
-    uint8_t version = i->attr.mark ? MARKED_VERSION
-                      : i->quota   ? QUOTA_VERSION
-                      : i->claim   ? CLAIMED_VERSION
-                                   : INODE_VERSION;
+    uint8_t version = version_of(i);
     write_u8(&w, version);
     write_u32(&w, i->attr.mode);
     write_u32(&w, i->attr.nlink);
@@ -97,6 +122,10 @@ static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
         write_u64(&w, i->quota);
     if (version >= MARKED_VERSION)
         write_u32(&w, i->attr.mark);
+    if (version >= CHANGES_VERSION) {
+        put_change(&w, i->data_change);
+        put_change(&w, i->attr_change);
+    }
     ASSERT(!w.failed);
     return w.size;
 }
@@ -105,7 +134,7 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
     uint8_t version = cursor_u8(&c);
-    if (version < INODE_VERSION || version > MARKED_VERSION)
+    if (version < INODE_VERSION || version > CHANGES_VERSION)
         return -EBADMSG;
     i->attr.mode = cursor_u32(&c);
     i->attr.nlink = cursor_u32(&c);
@@ -128,6 +157,8 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
     i->claim = version >= CLAIMED_VERSION ? cursor_u64(&c) : 0;
     i->quota = version >= QUOTA_VERSION ? cursor_u64(&c) : 0;
     i->attr.mark = version >= MARKED_VERSION ? cursor_u32(&c) : 0;
+    i->data_change = get_change(&c, version);
+    i->attr_change = get_change(&c, version);
     return cursor_done(&c) && i->attr.ino == ino ? 0 : -EBADMSG;
 }
 

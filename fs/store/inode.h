@@ -10,6 +10,12 @@
 #include "fs/attr.h"
 #include "fs/store/records/state.h"
 
+/* A change that a late change of another host must not undo (fs/apply/apply_late.h). */
+struct inode_change {
+    uint64_t slot;   /* 0: none is recorded */
+    uint64_t author; /* 0: several hosts */
+};
+
 struct inode {
     struct fs_attr attr;
     uint64_t parent; /* of a directory; the root is its own, and so is what O_TMPFILE made. From
@@ -23,6 +29,7 @@ struct inode {
     uint64_t claim;       /* number of the term that claimed the inode (fs/store/claims.h); 0:
                              none */
     uint64_t quota;       /* ID of the innermost quota (fs/store/records/quota.h); 0: none */
+    struct inode_change data_change, attr_change;
 };
 
 static inline bool inode_is_dir(const struct inode *i)

@@ -29,6 +29,7 @@ static void check_queue(const struct claimer_queue *q)
 {
     ASSERT(q->first - 1 <= q->confirmed && q->confirmed <= q->last);
     ASSERT(q->first - 1 <= q->sent && q->sent <= q->last);
+    ASSERT(q->returned <= q->last);
     ASSERT(q->last + 1 - q->first <= CLAIMER_QUEUE_MAX);
 }
 
@@ -70,6 +71,25 @@ bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes)
            q->bytes + bytes < CLAIMER_QUEUE_BYTES_MAX;
 }
 
+/* The last change whose call may have returned, early or not. */
+static uint64_t last_returned(const struct claimer_queue *q)
+{
+    return q->returned > q->confirmed ? q->returned : q->confirmed;
+}
+
+uint32_t claimer_count_returned(const struct claimer *c)
+{
+    return (uint32_t)(last_returned(&c->queue) - c->queue.confirmed);
+}
+
+/* No change is written over a lost one. */
+bool claimer_has_late(const struct claimer *c)
+{
+    const struct claimer_queue *q = &c->queue;
+    return c->is_open && c->generation.is_over && c->generation.number == q->generation &&
+           q->confirmed < q->first && q->returned >= q->first;
+}
+
 static void send(struct claimer *c, struct claimer_effects *out)
 {
     struct claimer_queue *q = &c->queue;
@@ -103,8 +123,8 @@ static void restart_queue(struct claimer *c, struct claimer_effects *out)
     struct claimer_queue *q = &c->queue;
     /* A call runs again only after the end of its generation is applied. */
     DEBUG_ASSERT(is_empty(c) || q->generation != c->generation.number || c->generation.is_over);
-    if (q->confirmed >= q->first)
-        add(out, CLAIMER_LOST, q->generation, q->first, q->confirmed);
+    if (last_returned(q) >= q->first)
+        add(out, CLAIMER_LOST, q->generation, q->first, last_returned(q));
     if (!is_empty(c))
         add(out, CLAIMER_DISCARD, q->generation, q->first, q->last);
     uint64_t applied = c->generation.applied;
@@ -383,6 +403,8 @@ void claimer_on_applied(struct claimer *c, uint64_t applied, const struct claime
         c->active_ns = now_ns;
     c->was_open = true;
     drop_applied(c, out);
+    if (claimer_has_late(c))
+        return;
     /* A queue that was saved on disk may end before the applied changes. */
     if (g->number != c->queue.generation || g->is_over || g->applied > c->queue.last)
         restart_queue(c, out);
@@ -397,6 +419,18 @@ void claimer_on_confirmed(struct claimer *c, uint64_t number)
     ASSERT(number > q->confirmed);
     q->confirmed = number;
     check_queue(q);
+}
+
+void claimer_on_returned(struct claimer *c, uint64_t number)
+{
+    c->queue.returned = number;
+    check_queue(&c->queue);
+}
+
+void claimer_lose_late(struct claimer *c, struct claimer_effects *out)
+{
+    if (claimer_has_late(c))
+        restart_queue(c, out);
 }
 
 void claimer_on_ending(struct claimer *c, uint64_t slot)
@@ -489,6 +523,15 @@ enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
 {
     return c->generation.wanted ? CLAIMER_SYNCHRONOUS
                                 : claimer_choose_reserved(c, may_read, inodes);
+}
+
+/* No other host can have the file yet. One that recalls it later asks for the returned changes. */
+bool claimer_may_return(const struct claimer *c, bool may_read, struct barrier_position position)
+{
+    const struct claimer_queue *q = &c->queue;
+    return may_read && claimer_may_read_own(c) && claimer_has_generation(c) &&
+           !c->generation.wanted && position.generation == c->generation.number &&
+           position.generation == q->generation && position.number == last_returned(q) + 1;
 }
 
 void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,

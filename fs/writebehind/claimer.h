@@ -11,6 +11,10 @@
  *                nevertheless ends without it, which takes simultaneous faults, it is lost.
  *   applied      the store has it, and it leaves the queue.
  *
+ * With the mount option `relaxed`, an unconfirmed change can also be *returned*: its call has
+ * returned early. If the generation ends, such changes stay in the queue until they are written late
+ * (docs/internals/early-changes.md).
+ *
  * This module decides which changes may use write-behind, which calls wait for them, and when to
  * claim and to yield. It knows changes by number only; write_buffer.h has their contents. The names
  * in brackets are the rules of tests/model/claims.py.
@@ -58,7 +62,7 @@ enum claimer_effect_kind {
     CLAIMER_CLAIM,     /* submit FS_CLAIM of the inode `number`, from the cookie `last` */
     CLAIMER_SPECULATE, /* as CLAIMER_CLAIM, but the result goes to claimer_on_speculated() */
     CLAIMER_DROP,      /* the changes up to `number` are applied: remove them from the buffer */
-    CLAIMER_LOST,      /* the confirmed changes `number` to `last` will never be applied */
+    CLAIMER_LOST,      /* the changes `number` to `last` have returned, and will never be applied */
     CLAIMER_DISCARD,   /* no change from `number` on will be applied: remove them from the buffer */
 };
 
@@ -76,6 +80,7 @@ struct claimer_queue {
     uint64_t generation;
     uint64_t first, last; /* first > last: the queue is empty */
     uint64_t confirmed, sent;
+    uint64_t returned; /* the unconfirmed changes up to this one have returned early */
     uint64_t hurried; /* no host delays the sync of the changes up to this one */
     uint64_t yield;   /* the number of the FS_YIELD; 0: none was sent */
     uint64_t bytes;
@@ -141,6 +146,10 @@ void claimer_on_applied(struct claimer *c, uint64_t applied, const struct claime
                         bool is_open, uint64_t now_ns, struct claimer_effects *out);
 /* A majority has the changes up to @number. */
 void claimer_on_confirmed(struct claimer *c, uint64_t number);
+/* The call of change @number may have returned early, and so have those of all earlier changes. */
+void claimer_on_returned(struct claimer *c, uint64_t number);
+/* The changes that are to be written late are given up, and count as lost. */
+void claimer_lose_late(struct claimer *c, struct claimer_effects *out);
 /* [freeze] A command that may end this host's generation is proposed for @slot. To be called before
  * this host acknowledges the proposal. */
 void claimer_on_ending(struct claimer *c, uint64_t slot);
@@ -168,6 +177,8 @@ enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
 /* The same for returned writes, which a recall waits for. */
 enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read,
                                           const struct claimer_inodes *inodes);
+/* The call of the unconfirmed change at @position may return early now. */
+bool claimer_may_return(const struct claimer *c, bool may_read, struct barrier_position position);
 /* The queue would still have room after @changes more, of @bytes in total. */
 bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes);
 /* A change of @size bytes was added to the buffer. */
@@ -203,6 +214,10 @@ struct barrier_position claimer_barrier(const struct claimer *c);
 bool claimer_is_queued(const struct claimer *c, struct barrier_position barrier);
 /* A change that @barrier covers is still in the queue, and is not confirmed. */
 bool claimer_is_unconfirmed(const struct claimer *c, struct barrier_position barrier);
+/* The number of unconfirmed changes that have returned early. */
+uint32_t claimer_count_returned(const struct claimer *c);
+/* The generation has ended, and the first change of the queue is to be written late. */
+bool claimer_has_late(const struct claimer *c);
 /* A call waits until the changes that @barrier covers are applied. */
 void claimer_hurry(struct claimer *c, struct barrier_position barrier, struct claimer_effects *out);
 

@@ -10,6 +10,9 @@
 /* In a core dump, a hole up to this size saves little space, and is filled. */
 enum { CORE_GAP_MAX = CHUNK_SIZE };
 
+/* In the entry of a late change. No descriptor has this handle. */
+#define LATE_HANDLE UINT64_MAX
+
 struct streams {
     pthread_mutex_t lock; /* of the entries of streams */
     struct streams_memory *memory, *own_memory;
@@ -29,6 +32,16 @@ static struct stream *find(const struct streams *s, uint64_t handle)
     FOR_EACH_STREAM(s, t)
     {
         if (t->handle == handle)
+            return t;
+    }
+    return NULL;
+}
+
+static struct stream *find_late(const struct streams *s, uint64_t ino)
+{
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->handle == LATE_HANDLE && t->ino == ino)
             return t;
     }
     return NULL;
@@ -302,6 +315,16 @@ int streams_handle_error(struct streams *s, uint64_t handle)
     return t ? t->error : 0;
 }
 
+int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle)
+{
+    int error = streams_handle_error(s, handle);
+    if (error || !s->has_errors || ino == 0 || handle == 0)
+        return error;
+    LOCK_UNTIL_RETURN(s);
+    const struct stream *t = find_late(s, ino);
+    return t && !t->is_closed && HANDLE_NUMBER(handle) <= t->last_handle ? t->error : 0;
+}
+
 int streams_file_error(struct streams *s, uint64_t ino)
 {
     if (!s->has_errors)
@@ -322,6 +345,32 @@ void streams_fail_core(struct streams *s, uint64_t handle)
     t = t ? t : add(s, handle, 0, true);
     if (t)
         t->error = EIO;
+    update_flags(s);
+}
+
+bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
+                         uint64_t slot)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct stream *t = find_late(s, ino);
+    t = t ? t : add(s, LATE_HANDLE, ino, false);
+    if (!t)
+        return false;
+    t->last_handle = last_handle;
+    t->is_closed = last_handle == 0;
+    t->refused_slot = slot;
+    t->error = error;
+    t->is_acknowledged = false;
+    update_flags(s);
+    return true;
+}
+
+void streams_on_file_closed(struct streams *s, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct stream *t = find_late(s, ino);
+    if (t)
+        t->is_closed = true;
     update_flags(s);
 }
 

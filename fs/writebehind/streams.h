@@ -4,6 +4,9 @@
  * that the mount option `buffered` covers (docs/internals/buffered-writes.md). Each buffer becomes
  * one FS_WRITE, and is freed when that has ended. If it is refused, the stream keeps the error.
  *
+ * The table also keeps the errors of late changes (docs/internals/early-changes.md), each in an entry
+ * that stands for all descriptors of its file.
+ *
  * The memory is part of the takeover state, so the daemon can be killed between any two stores.
  * Only node/writebehind changes buffers, under its own lock. Other functions are thread-safe. */
 #ifndef FS_WRITEBEHIND_STREAMS_H
@@ -27,7 +30,10 @@ struct stream {
     /* The latest write, which the kernel may resend, and the end of the data before it. FUSE
      * numbers requests evenly; `call` is odd while the data is being added. */
     _Atomic uint64_t call;
-    uint64_t previous_end;
+    union {
+        uint64_t previous_end;
+        uint64_t last_handle; /* in the entry of a late change: the descriptors up to it fail */
+    };
     _Atomic int error; /* an errno, once a buffer was refused */
     uint64_t refused_slot;
     bool is_core, is_closed;
@@ -94,9 +100,17 @@ bool streams_have_call(struct streams *s, uint64_t handle, uint64_t call);
 
 bool streams_have_errors(const struct streams *s);
 int streams_handle_error(struct streams *s, uint64_t handle);
+/* The same, but also for a late change of @ino. @ino is 0 unless @handle is open for writing. */
+int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle);
 int streams_file_error(struct streams *s, uint64_t ino);
 /* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
 void streams_fail_core(struct streams *s, uint64_t handle);
+/* A late change of @ino was refused in @slot. The descriptors of the file up to the handle number
+ * @last_handle fail from now on. Returns false if the table is full. */
+bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
+                         uint64_t slot);
+/* No descriptor of @ino is open for writing any more. */
+void streams_on_file_closed(struct streams *s, uint64_t ino);
 /* @handle is closed; 0: all are. */
 void streams_on_release(struct streams *s, uint64_t handle);
 /* Ends the errors of the file @ino, or of all files if it is 0, that precede @slot. Returns their

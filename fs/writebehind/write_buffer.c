@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -36,6 +37,7 @@ struct write_buffer {
     MDB_dbi changed, queue, head;
     struct write_buffer_extent extent;
     _Atomic bool has_changes; /* `extent` is not empty */
+    _Atomic uint64_t returned_position, confirmed_position; /* of `extent` */
     uint64_t node;
     struct overlay over; /* of the change being made */
     struct store_reader *lower;
@@ -121,9 +123,9 @@ static int read_extent(const struct write_buffer *b, MDB_txn *txn,
     int rc = store_errno(mdb_get(txn, b->head, &key, &value));
     if (rc)
         return rc == -ENOENT ? 0 : rc;
-    bool is_whole = value.mv_size >= sizeof *extent;
-    memcpy(extent, value.mv_data, is_whole ? sizeof *extent : value.mv_size);
-    if (!is_whole) /* version 0.3.0 replied to every change immediately */
+    memcpy(extent, value.mv_data, MIN(value.mv_size, sizeof *extent));
+    /* Version 0.3.0 replied to every change immediately. */
+    if (value.mv_size <= offsetof(struct write_buffer_extent, confirmed))
         extent->confirmed = extent->last;
     return 0;
 }
@@ -144,11 +146,12 @@ static int take_over(struct write_buffer *b, uint64_t former_node)
     const MDB_dbi others[] = {b->changed, b->queue, b->outcomes.dbi};
     for (size_t i = 0; rc == 0 && i < ARRAY_COUNT(others); i++)
         rc = mdb_drop(b->s->txn, others[i], 0);
+    extent->confirmed = MAX(extent->confirmed, extent->returned);
     if (extent->confirmed >= extent->first)
         extent->former_node = former_node;
     extent->last = extent->confirmed;
     extent->first = extent->last + 1;
-    extent->slot = 0;
+    extent->slot = extent->returned_slot = 0;
     return rc ? store_errno(rc) : write_extent(b, extent);
 }
 
@@ -179,6 +182,8 @@ static void set_extent(struct write_buffer *b, const struct write_buffer_extent 
 {
     b->extent = *extent;
     atomic_store(&b->has_changes, !is_empty(extent));
+    atomic_store(&b->confirmed_position, position_of(extent->generation, extent->confirmed));
+    atomic_store(&b->returned_position, position_of(extent->generation, extent->returned));
 }
 
 static int commit(struct write_buffer *b)
@@ -317,6 +322,33 @@ int write_buffer_confirm(struct write_buffer *b, uint64_t number)
     return finish(b, store_begin(b->s), &extent);
 }
 
+int write_buffer_return(struct write_buffer *b, uint64_t number)
+{
+    ASSERT(number > b->extent.returned && number <= b->extent.last);
+    struct write_buffer_extent extent = b->extent;
+    extent.returned = number;
+    return finish(b, store_begin(b->s), &extent);
+}
+
+/* If this fails, the next transaction stores the new value. */
+int write_buffer_abandon(struct write_buffer *b)
+{
+    if (b->extent.abandoned == b->extent.returned)
+        return 0;
+    b->extent.abandoned = b->extent.returned;
+    return finish(b, store_begin(b->s), &b->extent);
+}
+
+uint64_t write_buffer_last_returned(const struct write_buffer *b)
+{
+    return atomic_load(&b->returned_position);
+}
+
+bool write_buffer_is_unconfirmed(const struct write_buffer *b, uint64_t last_returned)
+{
+    return atomic_load(&b->confirmed_position) < last_returned;
+}
+
 int write_buffer_set_stopped(struct write_buffer *b, bool is_stopped)
 {
     struct write_buffer_extent extent = b->extent;
@@ -368,6 +400,7 @@ static int begin(struct write_buffer *b)
         b->extent.generation = t->number;
         b->extent.first = t->ahead + 1;
         b->extent.last = b->extent.confirmed = t->ahead;
+        b->extent.returned = b->extent.abandoned = 0;
     }
     if (b->extent.generation != t->number)
         return -ESTALE;
@@ -417,7 +450,7 @@ int write_buffer_commit(struct write_buffer *b, const void *command, size_t size
 {
     struct write_buffer_extent extent = b->extent;
     extent.last++;
-    extent.slot = b->lower_slot;
+    extent.slot = extent.open_slot = b->lower_slot;
     size_t number = extent.last;
     uint32_t replied = 0;
     MDB_val key = record_val(&number, sizeof number), value = record_val(command, size);
@@ -457,8 +490,10 @@ static int drop(struct write_buffer *b, uint64_t last, uint64_t discarded)
 {
     struct write_buffer_extent extent = b->extent;
     extent.first = last + 1;
-    extent.confirmed = extent.confirmed > last ? extent.confirmed : last;
     extent.slot = store_applied(b->base);
+    if (extent.confirmed < extent.returned)
+        extent.returned_slot = extent.slot;
+    extent.confirmed = MAX(extent.confirmed, last);
     int rc = store_begin(b->s);
     if (rc == 0 && discarded)
         rc = store_errno(outcomes_discard(&b->outcomes, b->s->txn, discarded));
@@ -559,6 +594,16 @@ void write_buffer_reader_free(struct write_buffer_reader *r)
     free(r);
 }
 
+/* @t, the generation of @extent, has ended. */
+static int check_ended(const struct host_term *t, const struct write_buffer_extent *extent)
+{
+    if (is_empty(extent))
+        return 0;
+    if (t->ahead < extent->confirmed)
+        return -EIO;
+    return t->ahead < extent->returned ? -EAGAIN : 0;
+}
+
 /* The buffer's snapshot is open. */
 static int combine(struct write_buffer_reader *r, struct store_reader *store, bool *is_valid)
 {
@@ -570,13 +615,15 @@ static int combine(struct write_buffer_reader *r, struct store_reader *store, bo
     const struct host_term *t = rc ? NULL : claims_last(&claims, r->b->node);
     if (!t)
         return rc;
+    if (t->is_over && store_read_slot(store) < extent.returned_slot) /* it may lack late changes */
+        return -EAGAIN;
     if (t->number != extent.generation) /* an earlier generation may have left the buffer */
         return !t->is_over && store_read_slot(store) < extent.slot ? -EAGAIN : 0;
     if (t->is_over)
-        return !is_empty(&extent) && t->ahead < extent.confirmed ? -EIO : 0;
+        return check_ended(t, &extent);
     *is_valid = true;
-    r->over =
-        (struct overlay){.lower = store, .lower_has = t->ahead, .confirmed = extent.confirmed};
+    r->over = (struct overlay){
+        .lower = store, .lower_has = t->ahead, .confirmed = MAX(extent.confirmed, extent.returned)};
     return t->ahead + 1 < extent.first ? -EAGAIN : 0;
 }
 

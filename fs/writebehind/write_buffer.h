@@ -27,7 +27,8 @@ int write_buffer_save(struct write_buffer *b);
 
 /* ---- state ---- */
 
-/* Stored in the buffer as it is. Version 0.3.0 stored the first four fields only. */
+/* Stored in the buffer as it is. Version 0.3.0 stored the first four fields only, and versions up to
+ * 1.0.0 the first seven. */
 struct write_buffer_extent {
     uint64_t generation;
     uint64_t first, last; /* the changes in the buffer; first > last: none */
@@ -39,6 +40,11 @@ struct write_buffer_extent {
      * under this one and cannot be sent again; those up to `confirmed` must be in the log. */
     uint64_t former_node;
     uint64_t is_stopped; /* confirmed changes were lost since the filesystem was last mounted */
+    uint64_t returned;   /* the calls of the changes up to this one may have returned early */
+    uint64_t abandoned;  /* those up to this one were made through a mount that has ended */
+    uint64_t open_slot;  /* the generation was still open in this slot */
+    /* The store had applied this slot when a change that had returned early last left the buffer. */
+    uint64_t returned_slot;
 };
 struct write_buffer_extent write_buffer_extent(const struct write_buffer *b);
 /* Any thread. True: every change made before now is in each later snapshot of the store. */
@@ -46,6 +52,14 @@ bool write_buffer_is_empty(const struct write_buffer *b);
 
 /* To be called before any call returns because of change @number. */
 int write_buffer_confirm(struct write_buffer *b, uint64_t number);
+/* To be called before the call of change @number returns early. */
+int write_buffer_return(struct write_buffer *b, uint64_t number);
+/* The mount has ended with the previous daemon. */
+int write_buffer_abandon(struct write_buffer *b);
+/* Any thread. Stands for the changes that have returned early up to now. */
+uint64_t write_buffer_last_returned(const struct write_buffer *b);
+/* Any thread. One of those changes is neither confirmed, nor applied, nor given up. */
+bool write_buffer_is_unconfirmed(const struct write_buffer *b, uint64_t last_returned);
 int write_buffer_set_stopped(struct write_buffer *b, bool is_stopped);
 int write_buffer_forget_former(struct write_buffer *b);
 
@@ -107,13 +121,14 @@ struct write_buffer_reader;
 int write_buffer_reader_new(struct write_buffer *b, struct write_buffer_reader **out);
 void write_buffer_reader_free(struct write_buffer_reader *r);
 /* Combines the buffer with @store, an open snapshot. *@together reads both, or is @store itself if
- * the buffer is not valid over it. -EAGAIN: changes have left the buffer since that snapshot; take
- * a new one. -EIO: the snapshot shows that confirmed changes are lost. */
+ * the buffer is not valid over it. -EAGAIN: changes have left the buffer since that snapshot, or
+ * are being written late; take a new one. -EIO: the snapshot shows that confirmed changes are lost. */
 int write_buffer_read_begin(struct write_buffer_reader *r, struct store_reader *store,
                             struct store_reader **together);
-/* True: something that was read through @together depends on an unconfirmed change. */
+/* True: something that was read through @together depends on an unconfirmed change that has not
+ * returned early. */
 bool write_buffer_read_is_unconfirmed(const struct store_reader *together);
-/* True: the buffer has confirmed changes that the snapshot below @together lacks. */
+/* True: the buffer has confirmed or returned changes that the snapshot below @together lacks. */
 bool write_buffer_read_has_confirmed(const struct store_reader *together);
 void write_buffer_read_end(struct write_buffer_reader *r);
 

@@ -85,6 +85,9 @@ void writebehind_report_pack(struct buffer *b, const struct sources *s)
     pack_key_u64(b, "terms_ended", s->recalls->ended);
     pack_key_u64(b, "buffered_writes", v.buffered_total);
     pack_key_u64(b, "buffered_bytes", v.buffered_bytes);
+    pack_key_u64(b, "early_changes", v.early_total);
+    pack_key_u64(b, "early_unconfirmed", v.returned);
+    pack_key_u64(b, "late_changes", v.late_total);
     /* Rounded up, because other hosts rely on it (node/writebehind/buffer_inquiry.h). */
     pack_key_u64(b, "buffered_oldest_ms",
                  v.oldest_buffer_ns ? (clock_now_ns() - v.oldest_buffer_ns) / NS_PER_MS + 1 : 0);

@@ -92,6 +92,7 @@ void writebehind_on_applied(struct writebehind *w)
     atomic_store(&w->may_rescan, true);
     note_applied(w, g, applied.slot);
     pthread_mutex_unlock(&w->lock);
+    writebehind_write_late(w);
     writebehind_continue(w);
 }
 
@@ -99,6 +100,8 @@ void writebehind_on_resent(struct writebehind *w, bool is_mount_gone)
 {
     pthread_mutex_lock(&w->lock);
     int rc = write_buffer_forget_outcomes(w->buffer, is_mount_gone);
+    if (is_mount_gone)
+        (void)write_buffer_abandon(w->buffer);
     pthread_mutex_unlock(&w->lock);
     if (rc < 0)
         log_event(LOG_WARN, "event=answers_kept error=%d", rc);
@@ -166,9 +169,10 @@ bool writebehind_on_pending(struct writebehind *w, uint64_t slot, const struct t
 {
     if (touched->recalled)
         note_recall(w, touched);
-    if (touched->is_barrier && !streams_are_empty(w->streams.table)) {
+    if (touched->is_barrier && (!streams_are_empty(w->streams.table) || writebehind_has_early(w))) {
         LOCK_UNTIL_RETURN(w);
         writebehind_on_barrier(w, slot);
+        writebehind_delay_barrier(w, slot);
     }
     bool is_expiry = touched->expired == w->node;
     if (!touched->ended && !is_expiry)
@@ -228,6 +232,7 @@ void writebehind_tick(struct writebehind *w)
     if (!atomic_load(&w->is_allowed))
         ask_to_end(w);
     pthread_mutex_unlock(&w->lock);
+    writebehind_write_late(w);
     writebehind_continue(w);
 }
 
@@ -320,23 +325,11 @@ void writebehind_close(struct writebehind *w)
 
 /* ---- setup ---- */
 
-static int read_change(struct writebehind *w, uint64_t number, uint64_t *time_ns,
-                       struct fs_command *c)
-{
-    const void *bytes;
-    size_t size;
-    int rc = write_buffer_command(w->buffer, number, &bytes, &size);
-    if (rc < 0)
-        return rc;
-    struct cursor data = cursor_of(bytes, size);
-    return fs_ahead_take(&data, time_ns, c);
-}
-
 /* New changes must get later timestamps than the inherited ones. */
 static void inherit_time(struct writebehind *w, uint64_t last)
 {
     struct fs_command c;
-    (void)read_change(w, last, &w->time.last_ns, &c);
+    (void)writebehind_read_change(w, last, &w->time.last_ns, &c);
 }
 
 static void free_drop(struct request *r, int error, const struct fs_outcome *outcome)
@@ -352,7 +345,7 @@ static struct request *new_drop(struct writebehind *w, uint64_t number)
     LOCK_UNTIL_RETURN(w);
     uint64_t time_ns;
     struct fs_command c;
-    if (read_change(w, number, &time_ns, &c) < 0 || c.op != FS_LOCK)
+    if (writebehind_read_change(w, number, &time_ns, &c) < 0 || c.op != FS_LOCK)
         return NULL;
     const struct fs_command drop = {.op = FS_LOCK_DROP, .ino = c.ino, .lock.handle = c.lock.handle};
     struct request *r = calloc(1, sizeof *r);
@@ -383,6 +376,7 @@ static int open_buffer(struct writebehind *w, int memory)
     struct write_buffer_extent e = write_buffer_extent(w->buffer);
     inherit_time(w, e.last);
     claimer_init(&w->claimer, e.generation, e.first, e.confirmed, e.last);
+    claimer_on_returned(&w->claimer, e.returned);
     w->claimer.generation = generation_of(w, w->node);
     w->claimer.applied = store_applied(store);
     w->applied = confirmation_start(store, w->node);
@@ -441,6 +435,7 @@ void writebehind_view(struct writebehind *w, struct writebehind_view *view)
     view->unconfirmed = (uint32_t)(q->last - q->confirmed);
     view->queued_bytes = q->bytes;
     writebehind_view_buffers(w, view);
+    writebehind_view_early(w, view);
     view->oldest_ns = view->queued ? w->made_ns[q->first % CLAIMER_QUEUE_MAX] : 0;
     pthread_mutex_unlock(&w->lock);
 }

@@ -34,6 +34,11 @@ struct writebehind_edges {
     void (*record_loss)(void *context, uint64_t generation, uint64_t changes);
     /* writebehind_is_stopped() has become true. Loop thread, without the lock. */
     void (*on_stopped)(void *context);
+    /* Optional; any thread, without the lock. A late change of @ino was refused. Returns the last
+     * handle number that a descriptor for writing it can have, or 0 if none is open. */
+    uint64_t (*on_refused)(void *context, uint64_t ino);
+    /* Likewise. This host has locks on @ino that make it the main file of an open database. */
+    bool (*is_database)(void *context, uint64_t ino);
     /* On a light member: fetches the span in r->fetch, and then calls writebehind_on_fetched().
      * Any thread, without the lock. */
     void (*fetch)(void *context, struct request *r);
@@ -67,9 +72,11 @@ struct streams *writebehind_streams(struct writebehind *w);
  * once the session is inherited, and before any request. */
 void writebehind_inherit_streams(struct writebehind *w, bool has_mount);
 /* The highest slot that this host may acknowledge as the holder of a read lease. A no-op is decided
- * only after the earlier buffers have their slots, so a snapshot that follows it has their data. */
+ * only after the earlier buffers and early changes have their slots, so a snapshot that follows it
+ * has their data. */
 uint64_t writebehind_ack_limit(struct writebehind *w);
-/* A buffer could not use write-behind, so a later command of this host may overtake it. */
+/* A buffer could not use write-behind, or a change is late, so a later command of this host may
+ * overtake it. */
 bool writebehind_has_late_buffers(struct writebehind *w);
 
 /* ---- reads; any thread ---- */
@@ -130,9 +137,11 @@ struct writebehind_view {
     uint64_t queued_bytes;
     uint64_t oldest_ns;        /* when the oldest of them was made; 0: there is none */
     uint64_t buffered_bytes;   /* of streams; a majority has not confirmed them */
-    uint64_t oldest_buffer_ns; /* when the oldest of their buffers was opened; 0: there is none */
+    uint32_t returned;         /* unconfirmed changes that have returned early */
+    /* When the oldest of those buffers was opened, or of those changes made; 0: there is none. */
+    uint64_t oldest_buffer_ns;
     /* Since the daemon started. */
-    uint64_t changes_total, bytes_total, yields_total, buffered_total;
+    uint64_t changes_total, bytes_total, yields_total, buffered_total, early_total, late_total;
 };
 /* Any thread. */
 void writebehind_view(struct writebehind *w, struct writebehind_view *view);

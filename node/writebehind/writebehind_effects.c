@@ -84,6 +84,18 @@ static void send_changes(struct writebehind *w, const struct claimer_effect *e)
 
 /* ---- the buffer ---- */
 
+int writebehind_read_change(struct writebehind *w, uint64_t number, uint64_t *time_ns,
+                            struct fs_command *c)
+{
+    const void *bytes;
+    size_t size;
+    int rc = write_buffer_command(w->buffer, number, &bytes, &size);
+    if (rc < 0)
+        return rc;
+    struct cursor data = cursor_of(bytes, size);
+    return fs_ahead_take(&data, time_ns, c);
+}
+
 /* Records that stay in the buffer are ignored once the store has their changes, or the end of their
  * generation. */
 static void remove_changes(struct writebehind *w, const struct claimer_effect *e)

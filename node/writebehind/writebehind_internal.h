@@ -32,6 +32,14 @@ struct writebehind_streams {
     struct own_load load;           /* of the other requests */
 };
 
+/* writebehind_early.c */
+struct writebehind_early {
+    /* A no-op in `barrier_slot` waits until the changes up to `barrier` are confirmed. */
+    struct barrier_position barrier;
+    uint64_t barrier_slot;
+    bool is_late_in_flight; /* a late change, or a step of its refusal */
+};
+
 struct writebehind {
     struct writebehind_edges edges;
     uint64_t node;
@@ -61,6 +69,7 @@ struct writebehind {
     struct synced_files synced_files;
     struct tree_walk walk;
     struct writebehind_streams streams;
+    struct writebehind_early early;
     /* The last removal from the buffer, if that failed. No directory is claimed until it has
      * succeeded: in a later generation, the next daemon would count those changes as lost. */
     struct claimer_effect removal;
@@ -91,6 +100,9 @@ void writebehind_perform(struct writebehind *w, const struct claimer_effects *ou
 void writebehind_retry_removal(struct writebehind *w);
 /* Submits @c and ignores its result. */
 void writebehind_send(struct writebehind *w, const struct fs_command *c);
+/* Decodes change @number of the queue. It is valid until the buffer next changes. 0 or -errno. */
+int writebehind_read_change(struct writebehind *w, uint64_t number, uint64_t *time_ns,
+                            struct fs_command *c);
 /* Records a loss and stops the mount. */
 void writebehind_lose(struct writebehind *w, uint64_t generation, uint64_t first, uint64_t last);
 
@@ -107,6 +119,23 @@ void writebehind_note_decided(struct writebehind *w, uint64_t slot);
 /* Loop thread, without the lock. True: more changes are chosen. */
 bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *view);
 
+/* ---- writebehind_early.c ---- */
+
+/* Returns true if @r, which waits for its confirmation, may return now. */
+bool writebehind_return_early(struct writebehind *w, const struct request *r);
+/* Any thread, without the lock. An unconfirmed change has returned early. */
+bool writebehind_has_early(const struct writebehind *w);
+/* A no-op is proposed for @slot. */
+void writebehind_delay_barrier(struct writebehind *w, uint64_t slot);
+/* Their part of writebehind_ack_limit() and of writebehind_view(). */
+uint64_t writebehind_early_ack_limit(const struct writebehind *w);
+void writebehind_view_early(const struct writebehind *w, struct writebehind_view *view);
+
+/* ---- writebehind_late.c ---- */
+
+/* Without the lock. Submits the next late change, unless one is in flight. */
+void writebehind_write_late(struct writebehind *w);
+
 /* ---- writebehind_walk.c ---- */
 
 /* A change that is typical of a tree walk is made in @dir; 0: the change is of another kind. */
@@ -121,6 +150,10 @@ enum stream_verdict {
 };
 /* The first step of every request: buffers it, or keeps it behind the earlier buffers. */
 enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r);
+/* Returns true if refused data makes @r fail, which then has its outcome. */
+bool writebehind_fails(struct writebehind *w, struct request *r);
+/* Without the lock. A file that has lost its name is not reported as refused. */
+void writebehind_acknowledge_deleted(struct writebehind *w, uint64_t ino);
 /* Gives the open buffers their requests, except those of core dumps. */
 void writebehind_send_buffers(struct writebehind *w);
 /* Also sends those of core dumps that are not being filled. */

@@ -101,14 +101,19 @@ static bool is_without_effect(const struct fs_outcome *outcome)
     return outcome->error || outcome->verdict == FS_LOCK_REFUSED;
 }
 
-/* Commits the change of @r, which is applied to the buffer, and submits it. 0 or -errno. */
-static int commit(struct writebehind *w, const struct request *r, uint64_t time_ns)
+/* Commits @c, the change of @r, which is applied to the buffer, and submits it. 0 or -errno. */
+static int commit(struct writebehind *w, const struct request *r, struct fs_command c,
+                  uint64_t time_ns)
 {
     DEBUG_ASSERT(!atomic_load(&w->is_stopped)); /* no change is applied over a lost one */
     size_t room = r->size + 64;
     uint8_t *bytes = malloc(room);
     ASSERT(bytes);
-    size_t size = fs_ahead_put(bytes, 0, room, time_ns, r->bytes, r->size);
+    if (r->stream.role == STREAM_EARLY) { /* if it becomes late, its caller may have exited */
+        c.has_service = true;
+        c.service = r->stream.service;
+    }
+    size_t size = fs_ahead_encode(bytes, room, time_ns, &c);
     ASSERT(size > 0);
     int rc = r->call ? write_buffer_keep_outcome(w->buffer, r->call, &r->passing.outcome) : 0;
     if (rc)
@@ -149,7 +154,7 @@ static bool execute(struct writebehind *w, struct store *on, struct request *r,
     atomic_fetch_add(&w->changes, 1);
     if (r->precede)
         r->precede(r, &touched);
-    rc = commit(w, r, time_ns);
+    rc = commit(w, r, *c, time_ns);
     atomic_fetch_add(&w->changes, 1);
     r->passing.is_buffered = rc == 0;
     return rc == 0;
@@ -160,7 +165,7 @@ static struct step await_confirmation(struct writebehind *w, struct request *r)
 {
     if (w->is_closed)
         return end_with(-EIO);
-    if (claimer_is_unconfirmed(&w->claimer, r->passing.barrier))
+    if (claimer_is_unconfirmed(&w->claimer, r->passing.barrier) && !writebehind_return_early(w, r))
         return wait_for(w, r, WAIT_CONFIRMATION);
     r->was_ahead = true;
     return end_with(0);
@@ -258,12 +263,22 @@ static struct step await_chosen(struct writebehind *w, struct request *r)
     return wait_for(w, r, WAIT_BARRIER);
 }
 
+/* A late change may have been refused while @r waited. */
+static struct step pass_barrier(struct writebehind *w, struct request *r)
+{
+    if (writebehind_fails(w, r)) {
+        r->was_ahead = true;
+        return end_with(0);
+    }
+    return r->bytes ? (struct step){STEP_SUBMIT, 0} : end_with(0);
+}
+
 static struct step await_barrier(struct writebehind *w, struct request *r)
 {
     if (is_refused(w, r))
         return end_with(-EIO);
     if (!claimer_is_queued(&w->claimer, r->passing.barrier))
-        return r->bytes ? (struct step){STEP_SUBMIT, 0} : end_with(0);
+        return pass_barrier(w, r);
     if (writebehind_awaits_chosen(w, r))
         return await_chosen(w, r);
     struct claimer_effects out = {.count = 0};
@@ -299,7 +314,7 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
                      outcome->verdict != FS_LOCK_QUEUED && atomic_load(&w->is_allowed);
     struct claimer_effects out = {.count = 0};
     pthread_mutex_lock(&w->lock);
-    if (error == 0) /* an inherited result may come from an old slot that is replayed */
+    if (error == 0 && !r->was_ahead) /* an inherited result may come from an old slot that is replayed */
         writebehind_note_time(w, !r->passing.is_inherited);
     may_claim &= !w->is_removal_due;
     claimer_end(&w->claimer, &r->passing.synchronous, may_claim ? r->passing.dir : 0,
@@ -410,8 +425,9 @@ static void perform_step(struct writebehind *w, struct request *r, struct step s
         r->fetch.purpose = FETCH_FOR_WRITE;
         w->edges.fetch(w->edges.context, r);
     } else if (step.kind == STEP_END && r->passing.synchronous.is_registered) {
-        ASSERT(step.error < 0);
-        on_synchronous_end(r, step.error, NULL);
+        const struct fs_outcome refusal = r->passing.outcome; /* complete() may free @r */
+        ASSERT(step.error < 0 || refusal.error);
+        on_synchronous_end(r, step.error, step.error ? NULL : &refusal);
     } else if (step.kind == STEP_END) {
         reply(w, r, step.error);
     }
@@ -446,7 +462,9 @@ static struct request *take_next(struct writebehind *w, struct step *step)
     struct request *r = take_from(w, w->unconfirmed, await_confirmation, step);
     if (r)
         return r;
-    if (reads_hold_changes(w->edges.reads) && !atomic_load(&w->has_unconfirmed))
+    const struct claimer_queue *q = &w->claimer.queue;
+    if (reads_hold_changes(w->edges.reads) &&
+        q->confirmed + claimer_count_returned(&w->claimer) == q->last)
         reads_on_confirmed(w->edges.reads);
     r = take_from(w, w->behind, await_barrier, step);
     if (r || !w->waiting)

@@ -85,6 +85,12 @@ static bool has_name(struct store *store, uint64_t ino)
     return rc == 0 ? attr.nlink > 0 : rc != -ESTALE;
 }
 
+void writebehind_acknowledge_deleted(struct writebehind *w, uint64_t ino)
+{
+    if (!has_name(w->edges.store, ino))
+        (void)streams_acknowledge(w->streams.table, ino, UINT64_MAX);
+}
+
 static void end_buffer(struct writebehind *w, struct stream_buffer *b, int error, uint64_t slot)
 {
     const struct stream *t = streams_owner(w->streams.table, b);
@@ -120,8 +126,8 @@ static void on_sent(struct request *r, int error, const struct fs_outcome *outco
     end_buffer(w, p->buffer, refusal == FS_NEEDS_SERVICE ? EIO : refusal, r->result_slot);
     DL_DELETE(*p->list, p);
     pthread_mutex_unlock(&w->lock);
-    if (refusal && r->result_slot && !has_name(w->edges.store, ino))
-        (void)streams_acknowledge(w->streams.table, ino, UINT64_MAX);
+    if (refusal && r->result_slot)
+        writebehind_acknowledge_deleted(w, ino);
     free(r->bytes);
     free(p);
 }
@@ -353,13 +359,12 @@ static uint64_t published_by(struct store *store, const struct request *r)
     return rc == 0 ? attr.ino : 0;
 }
 
-/* Returns true if refused data makes @r fail, which then has its outcome. */
-static bool fails(struct writebehind *w, struct request *r)
+bool writebehind_fails(struct writebehind *w, struct request *r)
 {
     struct streams *table = w->streams.table;
     if (!streams_have_errors(table))
         return false;
-    int error = streams_handle_error(table, r->stream.handle);
+    int error = streams_descriptor_error(table, r->stream.ino, r->stream.handle);
     if (error == 0)
         error = streams_file_error(table, published_by(w->edges.store, r));
     r->passing.outcome = (struct fs_outcome){.error = error};
@@ -391,7 +396,7 @@ static bool must_wait(struct writebehind *w, const struct request *r)
 enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r)
 {
     enum stream_role role = r->stream.role;
-    if (fails(w, r))
+    if (writebehind_fails(w, r))
         return STREAM_ENDS;
     if (role == STREAM_WRITE || role == STREAM_CORE_WRITE) {
         enum stream_verdict verdict = collect(w, r);
@@ -430,10 +435,10 @@ void writebehind_on_barrier(struct writebehind *w, uint64_t slot)
 /* A synchronous buffer needs a decision, and so cannot delay one. */
 uint64_t writebehind_ack_limit(struct writebehind *w)
 {
-    uint64_t limit = UINT64_MAX;
-    if (streams_are_empty(w->streams.table))
-        return limit;
+    if (streams_are_empty(w->streams.table) && !writebehind_has_early(w))
+        return UINT64_MAX;
     LOCK_UNTIL_RETURN(w);
+    uint64_t limit = writebehind_early_ack_limit(w);
     for (const struct pending_buffer *p = w->streams.pending; p; p = p->next) {
         if (!p->barrier_slot || !writebehind_is_reserved(w, &p->request))
             continue;
@@ -450,7 +455,7 @@ bool writebehind_has_late_buffers(struct writebehind *w)
     for (const struct pending_buffer *p = w->streams.pending; p; p = p->next)
         if (is_late(p))
             return true;
-    return false;
+    return claimer_has_late(&w->claimer);
 }
 
 void writebehind_view_buffers(const struct writebehind *w, struct writebehind_view *view)

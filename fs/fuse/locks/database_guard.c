@@ -8,6 +8,7 @@
 #include <linux/fuse.h>
 
 #include "base/log.h"
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/system/caller.h"
@@ -139,6 +140,11 @@ void database_guard_on_entry(struct frontend *f, uint64_t dir, const char *name,
         return;
     LOCK_UNTIL_RETURN(names);
     struct database_name *entry = &names->at[ino % ARRAY_COUNT(names->at)];
+    uint64_t former = atomic_load(&entry->ino);
+    if (f->config.is_relaxed && former != ino && sqlite_is_wal_name(entry->name) &&
+        inode_refs_holds(f->config.inodes, former))
+        atomic_store(&entry->has_displaced_wal, true);
+    atomic_store(&entry->searched_ino, 0);
     entry->dir = dir;
     snprintf(entry->name, sizeof entry->name, "%s", name);
     atomic_store(&entry->ino, ino);
@@ -176,6 +182,25 @@ static bool refuses_open(struct frontend *f, pid_t thread, uint64_t ino)
     if (!dir && database_guard_has_lost(f, 0, thread))
         dir = search_name(ino, path);
     return dir && refuses_name(f, thread, dir, name, false);
+}
+
+/* The store is searched only if the name may have been displaced, or was given to another daemon. */
+bool database_guard_may_be_wal(struct frontend *f, uint64_t ino)
+{
+    char path[FILE_NAME_MAX + 2], *name = path + 1;
+    struct database_name *entry = &f->database_names.at[ino % ARRAY_COUNT(f->database_names.at)];
+    if (recall_name(f, ino, name))
+        return sqlite_is_wal_name(name);
+    if (atomic_load(&entry->searched_ino) == ino ||
+        !(atomic_load(&entry->has_displaced_wal) || frontend_is_inherited(f, ino)))
+        return false;
+    uint64_t dir = search_name(ino, path);
+    bool may_be_wal = !dir || sqlite_is_wal_name(name);
+    if (!may_be_wal)
+        atomic_store(&entry->searched_ino, ino);
+    else if (dir)
+        database_guard_on_entry(f, dir, name, ino);
+    return may_be_wal;
 }
 
 /* ---- retired node IDs ---- */

@@ -13,6 +13,8 @@
 
 /* Returns the errno with which the request @in must fail, or 0. Its node IDs are not translated. */
 int database_guard_check_request(struct frontend *f, struct fuse_in_header *in);
+/* The file @ino, which the kernel holds, may be a FILE-wal. Only for a mount with `relaxed`. */
+bool database_guard_may_be_wal(struct frontend *f, uint64_t ino);
 
 /* ---- any thread ---- */
 

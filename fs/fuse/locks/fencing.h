@@ -35,6 +35,8 @@ uint64_t fencing_freed_epoch(struct frontend *f);
 uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch);
 /* Records the caller's service and the scope of its fence in the lock request @c. Worker threads. */
 void fencing_name_owner(struct call *c);
+/* Returns the service of a change by @thread through @handle, which may be 0. Worker threads. */
+uint16_t fencing_service_of(const struct frontend *f, pid_t thread, uint64_t handle);
 
 /* Submits a change or a lock request, whose `fence` is filled in. */
 void fencing_submit(struct call *c);

@@ -19,15 +19,22 @@
 
 /* ---- services ---- */
 
-static const struct service *locking_service(const struct call *c)
+static const struct service *service_of_user(const struct frontend *f, pid_t thread,
+                                             uint64_t handle)
 {
     struct worker *w = worker_self();
-    uint64_t handle = c->u.lock.as.handle;
     struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
-    if (known->handle != handle || known->thread != c->caller)
-        *known = (struct locking_thread){
-            handle, c->caller, service_of_thread(c->caller, c->frontend->config.service_rules)};
+    if (known->handle != handle || known->thread != thread)
+        *known = (struct locking_thread){handle, thread,
+                                         service_of_thread(thread, f->config.service_rules)};
     return &known->service;
+}
+
+uint16_t fencing_service_of(const struct frontend *f, pid_t thread, uint64_t handle)
+{
+    uint16_t service = handle ? service_of_user(f, thread, handle)->number
+                              : service_of_thread(thread, f->config.service_rules).number;
+    return service != SERVICE_ANY ? service : (uint16_t)(handle >> HANDLE_NUMBER_BITS);
 }
 
 void fencing_name_owner(struct call *c)
@@ -36,7 +43,7 @@ void fencing_name_owner(struct call *c)
     struct fs_lock *l = &c->u.lock.as;
     if (!fencing_is_supported(f))
         return;
-    const struct service *owner = locking_service(c);
+    const struct service *owner = service_of_user(f, c->caller, l->handle);
     bool fences_files = fencing_has_releases(f);
     bool may_be_for_client = fences_files && !(l->flags & FS_LOCK_FLOCK);
     enum lock_fence scope =

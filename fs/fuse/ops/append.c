@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/system/caller.h"
 
 void append_on_installed(struct frontend *f)
@@ -58,12 +59,6 @@ static void examine(struct request *r)
     free(bytes);
 }
 
-static bool is_inherited(struct frontend *f, uint64_t ino)
-{
-    return f->config.resumes &&
-           (!atomic_load(&f->caches.may_grant) || inode_refs_is_supposed(f->config.inodes, ino));
-}
-
 void append_prepare(struct call *c, struct fs_command *write)
 {
     struct frontend *f = c->frontend;
@@ -71,11 +66,12 @@ void append_prepare(struct call *c, struct fs_command *write)
         write->flags |= caller_writes_in_place(c->caller) ? 0 : FS_WRITE_APPEND;
         return;
     }
-    if (is_inherited(f, write->ino))
+    if (frontend_is_inherited(f, write->ino))
         doubted_sizes_add(&f->doubted_sizes, write->ino);
     /* An examined write can use write-behind despite the doubt. A stream is buffered only at the
      * end of its file. */
-    if (doubted_sizes_has(&f->doubted_sizes, write->ino) && c->request.stream.role == STREAM_NONE)
+    bool is_stream = c->request.stream.role != STREAM_NONE && c->request.stream.role != STREAM_EARLY;
+    if (doubted_sizes_has(&f->doubted_sizes, write->ino) && !is_stream)
         write->flags |= caller_appends(c->caller, NULL) ? FS_WRITE_APPEND : 0;
     else
         c->request.append = (struct request_append){examine, &f->doubted_sizes};

@@ -12,6 +12,8 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "fs/fuse/locks/database_guard.h"
+#include "fs/fuse/relaxed.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
@@ -219,6 +221,18 @@ static bool error_reaches_writer(fuse_req_t fuse, size_t size)
            caller_writes_exactly(fuse_req_ctx(fuse)->pid, size);
 }
 
+static struct request_stream classify(fuse_req_t fuse, const struct fs_command *command,
+                                      int open_flags, bool is_durable)
+{
+    struct request_stream stream = buffered_classify(fuse, command, open_flags);
+    enum change_pages pages = pages_changed_by(command);
+    relaxed_note_name(fuse_req_userdata(fuse), command);
+    if (!is_durable && (pages == CHANGE_WRITES_DIRECT || pages == CHANGE_WRITES_CACHED ||
+                        pages == CHANGE_SETS_ATTRIBUTES))
+        relaxed_classify(fuse, command, &stream);
+    return stream;
+}
+
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
                         int open_flags)
 {
@@ -235,7 +249,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     bool is_durable =
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
-    const struct request_stream stream = buffered_classify(fuse, command, open_flags);
+    const struct request_stream stream = classify(fuse, command, open_flags, is_durable);
     uint64_t epoch = 0, handle = command->through;
     if (could_execute_twice(f) ||
         (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle)))) {
@@ -263,6 +277,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.patient = true;
     c->request.epoch = epoch;
     c->request.stream = stream;
+    if (epoch && stream.role == STREAM_EARLY) /* a late change would outlast that session */
+        c->request.stream.role = STREAM_NONE;
     c->u.change.answer = answer;
     c->u.change.begin = change_begin;
     c->u.change.ino = command->ino;
@@ -331,6 +347,8 @@ static void answer_entry(struct call *c, const struct fs_outcome *outcome)
 
 static void answer_create(struct call *c, const struct fs_outcome *outcome)
 {
+    if (c->frontend->config.is_relaxed)
+        database_guard_on_entry(c->frontend, c->u.change.parent, c->name, outcome->attr.ino);
     reply_create(c->frontend, c->fuse, &outcome->attr, c->u.change.open_flags,
                  c->u.change.opener);
 }

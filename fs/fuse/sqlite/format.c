@@ -13,6 +13,12 @@ size_t sqlite_main_name_size(const char *name)
     return has_suffix ? (size_t)(suffix - name) : 0;
 }
 
+bool sqlite_is_wal_name(const char *name)
+{
+    size_t size = sqlite_main_name_size(name);
+    return size > 0 && strcmp(name + size, SQLITE_WAL_SUFFIX) == 0;
+}
+
 bool sqlite_is_main_lock(const struct fs_lock *l)
 {
     return l->start >= SQLITE_MAIN_LOCK_FIRST && l->end <= SQLITE_MAIN_LOCK_LAST;

@@ -12,6 +12,7 @@
 
 /* If @name has one of these suffixes, returns the size of what precedes it. Otherwise 0. */
 size_t sqlite_main_name_size(const char *name);
+bool sqlite_is_wal_name(const char *name);
 
 /* The locked bytes of the main file. A writer has an exclusive lock on some of them. */
 enum { SQLITE_MAIN_LOCK_FIRST = 0x40000000, SQLITE_MAIN_LOCK_LAST = SQLITE_MAIN_LOCK_FIRST + 511 };

@@ -12,6 +12,7 @@
 #include <sys/types.h>
 
 #include "fs/fuse/tables/takeover_mount.h"
+#include "fs/request.h"
 
 struct locked;
 
@@ -20,10 +21,8 @@ struct locked_key {
 };
 
 /* A file handle has a number in its lower bits. If it was opened with O_RDWR, the upper bits are the
- * service that opened it. */
-enum { HANDLE_NUMBER_BITS = 48 };
-#define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
-/* No descriptor has these bits in its handle. They mark a PID lock (fs/fuse/locks/pid_locks.h). */
+ * service that opened it. No descriptor has the following bits in its handle.
+ * They mark a PID lock (fs/fuse/locks/pid_locks.h). */
 #define HANDLE_PID_LOCK            (UINT64_C(3) << (HANDLE_NUMBER_BITS - 2))
 #define HANDLE_IS_PID_LOCK(handle) (((handle) & HANDLE_PID_LOCK) == HANDLE_PID_LOCK)
 

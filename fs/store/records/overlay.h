@@ -22,7 +22,7 @@ struct overlay {
     const struct store_reader *lower;     /* an open snapshot */
     uint64_t lower_has;                   /* the last change that the lower store has */
     uint64_t number;                      /* of the change being made */
-    uint64_t confirmed;                   /* the last change that a majority is known to have */
+    uint64_t confirmed;                   /* the last change whose call may have returned */
     bool has_read_unconfirmed;            /* a result has depended on a later change */
     uint64_t missing_index, missing_slot; /* the chunk for which the change got -EREMOTE */
     MDB_dbi changed; /* upper database that lists each write: change number, database, key */

@@ -1,0 +1,185 @@
+/* Writes the changes that have returned early, if their claim generation has ended without them. See
+ * docs/internals/early-changes.md.
+ *
+ * One command is in flight at a time. A change leaves the queue when the store has counted it, as
+ * in an open generation, so a new daemon simply continues with the first change of the queue. A
+ * refused change is counted only by an FS_SKIP, which follows the record of its error. */
+#include "node/writebehind/writebehind_internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/fault.h"
+#include "base/log.h"
+
+struct late_change {
+    struct writebehind *writebehind;
+    uint64_t generation, number, ino;
+};
+
+struct late_command {
+    struct request request;
+    struct late_change change;
+};
+
+typedef void late_result_fn(struct request *r, int error, const struct fs_outcome *outcome);
+
+static struct request *new_command(struct late_change change, const struct fs_command *c,
+                                   late_result_fn *on_result)
+{
+    struct late_command *l = calloc(1, sizeof *l);
+    ASSERT(l); /* the next daemon then continues */
+    l->change = change;
+    l->request = (struct request){.complete = on_result, .awaits_terms = true};
+    int rc = request_encode(&l->request, c);
+    ASSERT(rc == 0);
+    return &l->request;
+}
+
+static struct late_change end_command(struct request *r)
+{
+    struct late_command *l = container_of(r, struct late_command, request);
+    const struct late_change change = l->change;
+    free(r->bytes);
+    free(l);
+    return change;
+}
+
+static void submit(struct late_change change, const struct fs_command *c, late_result_fn *on_result)
+{
+    clients_submit(change.writebehind->edges.clients, new_command(change, c, on_result));
+}
+
+static void continue_with_next(struct writebehind *w)
+{
+    pthread_mutex_lock(&w->lock);
+    w->early.is_late_in_flight = false;
+    pthread_mutex_unlock(&w->lock);
+    writebehind_write_late(w);
+}
+
+/* ---- refusals; in each callback, @error means that the daemon is stopping ---- */
+
+static void on_skipped(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    (void)outcome;
+    struct writebehind *w = end_command(r).writebehind;
+    if (error == 0)
+        continue_with_next(w);
+}
+
+static void skip(struct late_change change)
+{
+    (void)FAULT_STEP("skip", "late");
+    const struct fs_command c = {.op = FS_SKIP, .term = change.generation, .number = change.number};
+    submit(change, &c, on_skipped);
+}
+
+static void on_locks_broken(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    (void)outcome;
+    const struct late_change change = end_command(r);
+    if (error == 0)
+        skip(change);
+}
+
+/* A refusal that cannot be recorded must not be silent, so it stops the mount. */
+static void lose(struct writebehind *w)
+{
+    struct claimer_effects out = {.count = 0};
+    pthread_mutex_lock(&w->lock);
+    claimer_lose_late(&w->claimer, &out);
+    writebehind_perform(w, &out);
+    w->early.is_late_in_flight = false;
+    pthread_mutex_unlock(&w->lock);
+}
+
+static bool record_refusal(struct late_change change, int error, uint64_t slot)
+{
+    struct writebehind *w = change.writebehind;
+    const struct writebehind_edges *edges = &w->edges;
+    if (!streams_file_error(w->streams.table, change.ino))
+        log_event(LOG_ERROR,
+                  "event=write_refused ino=%" PRIu64 " error=\"%s\" what_to_do=\"the file lacks "
+                  "this host's last changes from before an outage; check it, or write it again\"",
+                  change.ino, strerror(error));
+    uint64_t last_handle = edges->on_refused ? edges->on_refused(edges->context, change.ino) : 0;
+    if (!streams_refuse_late(w->streams.table, change.ino, last_handle, error,
+                             slot ? slot : store_applied(edges->store)))
+        return false;
+    writebehind_acknowledge_deleted(w, change.ino);
+    return true;
+}
+
+/* SQLite believes that the refused pages are in the main file, and would reset or remove the file
+ * that has their other copy. The loss of its locks prevents that, and precedes all waiting calls. */
+static void refuse(struct late_change change, int error, uint64_t slot)
+{
+    struct writebehind *w = change.writebehind;
+    const struct fs_command break_locks = {.op = FS_LOCK_BREAK, .ino = change.ino, .node = w->node};
+    if (!record_refusal(change, error, slot))
+        lose(w);
+    else if (w->edges.is_database && w->edges.is_database(w->edges.context, change.ino))
+        submit(change, &break_locks, on_locks_broken);
+    else
+        skip(change);
+}
+
+/* ---- late changes ---- */
+
+static void on_written(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    uint64_t slot = r->result_slot;
+    const struct late_change change = end_command(r);
+    struct writebehind *w = change.writebehind;
+    if (error)
+        return;
+    if (outcome->error && outcome->error != EALREADY) {
+        refuse(change, outcome->error, slot);
+        return;
+    }
+    pthread_mutex_lock(&w->lock);
+    w->totals.late_total += outcome->error == 0;
+    pthread_mutex_unlock(&w->lock);
+    continue_with_next(w);
+}
+
+/* Sets @change to the first change of the queue. Returns its request, or NULL with *@error.
+ *
+ * The session of an ended mount has lost the locks that may have guarded its changes, without a
+ * fence. And no change of a file follows a refused one, which could leave a hole. */
+static struct request *prepare(struct writebehind *w, struct late_change *change, int *error)
+{
+    const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
+    const struct claimer_queue *q = &w->claimer.queue;
+    struct fs_command c;
+    uint64_t time_ns;
+    int rc = writebehind_read_change(w, q->first, &time_ns, &c);
+    ASSERT(rc == 0 && c.has_service && fs_command_can_be_late(&c));
+    *change = (struct late_change){w, q->generation, q->first, c.ino};
+    *error = q->first <= extent.abandoned ? ENOTCONN : streams_file_error(w->streams.table, c.ino);
+    c.late = (struct fs_late){q->generation, q->first, extent.open_slot};
+    return *error ? NULL : new_command(*change, &c, on_written);
+}
+
+void writebehind_write_late(struct writebehind *w)
+{
+    struct late_change change;
+    struct request *r = NULL;
+    int error = 0;
+    if (!writebehind_has_early(w))
+        return;
+    pthread_mutex_lock(&w->lock);
+    if (claimer_has_late(&w->claimer) && !w->early.is_late_in_flight && !w->is_closed) {
+        w->early.is_late_in_flight = true;
+        r = prepare(w, &change, &error);
+    }
+    pthread_mutex_unlock(&w->lock);
+    if (r)
+        clients_submit(w->edges.clients, r);
+    else if (error)
+        refuse(change, error, 0);
+}
