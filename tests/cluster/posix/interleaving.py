@@ -34,6 +34,9 @@ class Process:
         self.run, self.number, self.counts = run, number, collections.Counter()
         self.both, self.reader, self.writer, self.direct = (
             os.open(run.path, flags) for flags in (os.O_RDWR, os.O_RDONLY, os.O_WRONLY, os.O_RDWR | os.O_DIRECT))
+        # io_uring cannot repeat an explicit offset that equals the file position (docs/EXCEPTIONS.md).
+        for fd in self.both, self.reader, self.writer, self.direct:
+            os.lseek(fd, SIZE, os.SEEK_SET)
         self.source = os.open("%s.source%d" % (run.path, number), os.O_RDONLY)
         self.pages = mmap.mmap(self.both, SIZE)
         if run.is_ext4: # it must not join a page of an O_DIRECT writer with its neighbors in one folio
