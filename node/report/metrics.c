@@ -135,7 +135,7 @@ static const struct number of_status[] = {
     {"paxfs_buffered_bytes", GAUGE, "ahead.buffered_bytes",
      "Size of the returned writes that a majority has not confirmed yet.", 0},
     {"paxfs_buffered_refused_files", GAUGE, "ahead.refused_files",
-     "Files that lack their end because buffered writes of this host were refused.", 0},
+     "Files that lack returned writes of this host, which were refused after an outage.", 0},
     {"paxfs_early_changes_total", COUNTER, "ahead.early_changes",
      "Changes that returned before a majority had them, with the mount option `relaxed`.", 0},
     {"paxfs_early_unconfirmed", GAUGE, "ahead.early_unconfirmed",
