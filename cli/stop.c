@@ -62,7 +62,13 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_bool(admin_get(&status.result, "membership"), "is_needed", false))
         complain("warning: the other hosts have no proved quorum without this host, so their calls "
                  "may wait until you start it again");
-    if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
+    const msgpack_object *ahead = admin_get(&status.result, "ahead");
+    if (admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
+        complain("warning: with the option relaxed, writes have returned that no majority has "
+                 "confirmed, and they can be lost; after the next start, see whether '%s' reports "
+                 "write_refused",
+                 COMMAND("status"));
+    if (admin_get_u64(ahead, "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
     warn_of_closed_port(&status.result);

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
+#include "base/level.h"
 #include "base/limits.h"
 #include "base/linux/fusermount.h"
 #include "base/text/complain.h"
@@ -292,6 +293,10 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
                  "the running daemon is too old for %s; run '%s' and mount again",
                  ignored_option(&m->options, &response.result), COMMAND("restart"));
         rc = -EOPNOTSUPP;
+    } else if (admin_get_bool(&response.result, "relaxed_inactive", false)) {
+        complain("warning: the option relaxed has no effect until the cluster has feature level "
+                 "%d; upgrade all hosts, then run %s",
+                 LEVEL_LATE_CHANGES, COMMAND("upgrade finish"));
     }
     admin_response_deinit(&response);
     return rc;

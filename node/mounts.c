@@ -163,9 +163,10 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 5);
+    pack_map(&result, 6);
     pack_key_bool(&result, "buffered", m->is_buffered);
     pack_key_bool(&result, "relaxed", m->is_relaxed);
+    pack_key_bool(&result, "relaxed_inactive", host_awaits_level_for_relaxed(&n->host));
     pack_key_bool(&result, "parallel", m->is_parallel);
     pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);

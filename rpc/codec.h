@@ -113,6 +113,7 @@ struct peer_status {
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
     bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
     uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_FOURTEENTH on */
+    bool is_relaxed; /* its mount has the option `relaxed`; from LEVEL_LATE_CHANGES on */
 };
 
 /* node/members/levels.h */

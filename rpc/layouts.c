@@ -256,6 +256,7 @@ static const struct field status[] = {
     {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
     {U64, AT(status.light_digest[0]), .level = LEVEL_FOURTEENTH},
     {U64, AT(status.light_digest[1]), .level = LEVEL_FOURTEENTH},
+    {BOOL, AT(status.is_relaxed), .level = LEVEL_LATE_CHANGES},
 };
 
 static const struct field alive[] = {

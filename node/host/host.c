@@ -241,6 +241,16 @@ void host_apply_decided(struct host *h)
         driver_apply_batch(h->driver);
 }
 
+bool host_is_relaxed(const struct host *h)
+{
+    return h->mount.frontend && h->mount.is_relaxed && h->membership.level >= LEVEL_LATE_CHANGES;
+}
+
+bool host_awaits_level_for_relaxed(const struct host *h)
+{
+    return h->driver && h->mount.frontend && h->mount.is_relaxed && !host_is_relaxed(h);
+}
+
 void host_send_status(struct host *h)
 {
     bool has_no_files = h->is_quarantined || h->config.is_arbiter;
@@ -257,6 +267,7 @@ void host_send_status(struct host *h)
                                         .verify_nonce = h->digest_nonce,
                                         .mounted = h->mount.frontend != NULL,
                                         .mount_fails = h->mount.is_failing,
+                                        .is_relaxed = host_is_relaxed(h),
                                         .met = host_met(h),
                                         .capacity = room_for_files(h),
                                         .disk_short = h->room.is_paused}};

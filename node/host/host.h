@@ -238,6 +238,10 @@ void host_drain_submitted(struct host *h);
 
 /* Applies the slots that wait for a larger batch (node/engine/gathering.h), before a report. */
 void host_apply_decided(struct host *h);
+/* The mount has the option `relaxed`, and the cluster has the feature level for it. */
+bool host_is_relaxed(const struct host *h);
+/* The mount has that option, but the cluster is known to be below its feature level. */
+bool host_awaits_level_for_relaxed(const struct host *h);
 /* Sends this host's status to the members. */
 void host_send_status(struct host *h);
 struct peer_traffic host_traffic(const struct host *h);

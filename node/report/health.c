@@ -630,6 +630,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_quotas(h, health);
     late_events_add_reason(s->notifier, health);
     remedy_suggest_stale_access(h, health);
+    remedy_report_inactive_relaxed(h, health);
     if (http_error(s->http)) {
         struct reason *r = health_add_reason(
             health, IMPACT_NONE, "http_failed",

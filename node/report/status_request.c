@@ -6,6 +6,7 @@
 
 #include "base/text/advice.h"
 #include "node/quota/quota_summary.h"
+#include "node/report/health/remedies.h"
 #include "node/writebehind/writebehind.h"
 
 enum { ENTRIES_SEARCHED_MAX = 100000 }; /* the loop must not pause for long */
@@ -39,7 +40,7 @@ static void pack_refusal(struct buffer *b, const struct host *h, const struct st
     size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "inode", r->ino);
     pack_key_name(b, "path", rc == 0 ? path : "");
-    pack_key_text(b, "cause", strerror(r->error));
+    pack_key_text(b, "cause", remedy_refusal_cause(r->error));
     pack_end_map(b, map);
 }
 

@@ -92,6 +92,25 @@ static void render_claims(FILE *out, const msgpack_object *ahead)
     render_line(out, "claims", line);
 }
 
+static void render_relaxed(FILE *out, const msgpack_object *status)
+{
+    char name[TEXT_ROOM], line[MEMBERS_MAX * (MEMBER_NAME_MAX + 2) + TEXT_ROOM];
+    const msgpack_object_array *members = admin_get_array(status, "members");
+    uint64_t unconfirmed = admin_get_u64(admin_get(status, "ahead"), "early_unconfirmed", 0);
+    size_t size = 0;
+    for (uint32_t i = 0; i < members->size && i < MEMBERS_MAX; i++)
+        if (admin_get_bool(&members->ptr[i], "relaxed", false))
+            size += (size_t)snprintf(line + size, sizeof line - size, "%s%.*s",
+                                     size ? ", " : "used by ", MEMBER_NAME_MAX,
+                                     text_of(&members->ptr[i], "name", name));
+    if (unconfirmed)
+        size += (size_t)snprintf(line + size, sizeof line - size,
+                                 "%sreturned changes that only this host has: %" PRIu64,
+                                 size ? "; " : "", unconfirmed);
+    if (size)
+        render_line(out, "relaxed", line);
+}
+
 static void render_refusals(FILE *out, const msgpack_object *status)
 {
     char dir[PATH_MAX], path[PATH_MAX], cause[TEXT_ROOM];
@@ -129,6 +148,7 @@ void render_writebehind(FILE *out, const msgpack_object *status)
                      : FORMATTED(" by default; to enable write-behind: %s", COMMAND("ahead on")));
     render_whole_line(out, "ahead", line);
     render_claims(out, ahead);
+    render_relaxed(out, status);
     for (uint32_t i = 0; losses && i < losses->size; i++)
         render_line(out, "LOST", loss_text(&losses->ptr[i], line));
     render_refusals(out, status);

@@ -382,7 +382,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     m[WIRE_STATUS].kind = PEER_STATUS;
     m[WIRE_STATUS].status = (struct peer_status){
         any_u64(&r), any_u64(&r), any_u64(&r), {any_u64(&r), any_u64(&r)}, any_u64(&r), true,
-        any_u64(&r), any_u64(&r), true, false, false, {0, 0}};
+        any_u64(&r), any_u64(&r), true, false, false, {0, 0}, false};
     m[WIRE_ALIVE].kind = PEER_ALIVE;
     m[WIRE_ALIVE].alive.count = s->holder_count;
     for (uint32_t i = 0; i < s->holder_count; i++)

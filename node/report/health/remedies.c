@@ -1,5 +1,6 @@
 #include "node/report/health/remedies.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -199,4 +200,29 @@ void remedy_suggest_stale_access(const struct host *h, struct health *health)
     snprintf(r->text, sizeof r->text,
              "all users can enter .paxfs/stale, a second path to every file, which bypasses rules "
              "for paths such as those of a web server");
+}
+
+void remedy_report_inactive_relaxed(const struct host *h, struct health *health)
+{
+    if (!host_awaits_level_for_relaxed(h))
+        return;
+    struct reason *r = health_add_reason(health, IMPACT_NONE, "relaxed_inactive",
+                                         "upgrade all hosts, then run %s; the option then takes "
+                                         "effect without a new mount",
+                                         COMMAND("upgrade finish"));
+    snprintf(r->text, sizeof r->text,
+             "the mount option relaxed has no effect yet, because it needs feature level %d",
+             LEVEL_LATE_CHANGES);
+}
+
+const char *remedy_refusal_cause(int error)
+{
+    switch (error) {
+    case ESTALE:
+        return "another host has changed or deleted the file meanwhile";
+    case ENOTCONN:
+        return "the mount ended before the changes could be sent";
+    default:
+        return strerror(error);
+    }
 }

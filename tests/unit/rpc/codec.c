@@ -155,6 +155,17 @@ Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
     }
 }
 
+Test(codec, a_status_reports_the_option_relaxed_only_from_its_feature_level_on)
+{
+    struct peer_message m = {.kind = PEER_STATUS, .status = {.is_relaxed = true}};
+    for (uint32_t level = LEVEL_LATE_CHANGES - 1; level <= LEVEL_LATE_CHANGES; level++) {
+        struct frame *f = wire_frame_at(&m, level);
+        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
+        cr_expect_eq(decoded.status.is_relaxed, level == LEVEL_LATE_CHANGES);
+        frame_unref(f);
+    }
+}
+
 Test(codec, joined_names_a_light_member_only_from_its_feature_level_on)
 {
     for (uint32_t i = 0; i < 4; i++) {
