@@ -298,6 +298,7 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_YIELD:
     case FS_WANT:
     case FS_END:
+    case FS_SKIP:
     case FS_SET_ACL: /* and of these, cases: unit acl, apply_copy */
     case FS_TMPFILE:
     case FS_COPY:

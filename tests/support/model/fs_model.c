@@ -1128,6 +1128,7 @@ static int dispatch(struct model *m)
     case FS_YIELD:
     case FS_WANT:
     case FS_END:
+    case FS_SKIP:
     case FS_SET_ACL: /* no history has these */
     case FS_TMPFILE:
     case FS_READ:
