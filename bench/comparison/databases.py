@@ -120,6 +120,21 @@ def repeat_in_wal(step: wal.Step, count: int, t: Trial) -> int:
     return t.inputs.scaled(count)
 
 
+def checkpoint(t: Trial) -> int:
+    """Only the checkpoints are timed, each with its syncs. The first one also copies the setup of the database."""
+    pages, seconds, calls = 0, 0.0, 0
+    with wal.database(t.here / "db") as db:
+        db.execute("PRAGMA wal_checkpoint")
+        for _ in range(t.inputs.scaled(3)):
+            wal.update_pages(db)
+            with t.timed():
+                [(is_busy, frames, copied)] = db.execute("PRAGMA wal_checkpoint").fetchall()
+            require(not is_busy and copied == frames == wal.PAGES, f"a checkpoint copied {copied} of {frames} pages")
+            pages, seconds, calls = pages + copied, seconds + t.seconds, calls + t.calls
+    t.seconds, t.calls = seconds, calls
+    return pages
+
+
 DATABASES = {
     "pgbench-init": Workload("`pgbench -i` and a checkpoint, rows/s", initialize, stage=6, needs_packages=True),
     "pgbench": Workload("`pgbench -N`, 1 client, per s", partial(transact, 1), "pgbench-init", stage=6,
@@ -132,4 +147,5 @@ DATABASES = {
                           stage=7),
     **{name: Workload(label, partial(repeat_in_wal, step, count), changes=False, stage=7)
        for name, (label, step, count) in wal.ROWS.items()},
+    "wal-checkpoint": Workload("SQLite WAL: checkpoint, pages/s", checkpoint, stage=7),
 }

@@ -96,6 +96,7 @@ def fio_workload(label: str, arguments: str) -> Workload:
 
 PARALLEL = {
     "fio": fio_workload("depth 1", "--ioengine=libaio"),
+    "fio-cached": fio_workload("without `O_DIRECT`", "--ioengine=psync --direct=0"),
     "fio-jobs": fio_workload("16 jobs on one file", "--ioengine=psync --numjobs=16"),
     "fio-depth": fio_workload("depth 32", "--ioengine=libaio --iodepth=32"),
     "qcow2": Workload("A qcow2 image at depth 16, IOPS", partial(write_image, "native"), stage=7, needs_packages=True),

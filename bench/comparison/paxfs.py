@@ -20,10 +20,13 @@ class Paxfs(Replicated):
         super().__init__(name, directory)
         self.program, self.port = str(programs / "paxfs"), port
         self.init_options, self.is_local, self.mount_options = init_options, is_local, mount_options
-        self.notifies = notifies
+        self.notifies, self.is_relaxed = notifies, "relaxed" in mount_options
+        # The option needs feature level 16, which is unfinished in the builds that still have this version.
+        is_unfinished = self.is_relaxed and self.version() == "paxfs 1.0.0"
+        self.environment = ["env", "PAXFS_UNFINISHED=1"] if is_unfinished else []
 
     def run_on(self, host: int, *arguments: str) -> str:
-        return run(*([] if self.is_local else on(host)), self.program, *arguments)
+        return run(*([] if self.is_local else on(host)), *self.environment, self.program, *arguments)
 
     def address(self, host: int) -> str:
         return f"127.0.0.{host}" if self.is_local else address(host)
@@ -49,6 +52,12 @@ class Paxfs(Replicated):
         retry(lambda: self.command(HOSTS[0], "upgrade", "finish")) # 0.6.0 can stay at feature level 1 for a minute
         for host in HOSTS if self.notifies else ():
             self.command(host, "notify", "on")
+        if self.is_relaxed:
+            retry(self.check_relaxed, 20)
+
+    def check_relaxed(self) -> None:
+        members = json.loads(self.command(HOSTS[0], "status", "--json"))["members"]
+        require(all(member["relaxed"] for member in members), "the option relaxed is not in effect on all hosts")
 
     def start_server(self, host: int) -> None:
         self.run_on(host, "mount", self.state(host), str(self.mount(host)), *self.mount_options)
