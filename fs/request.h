@@ -85,6 +85,7 @@ struct request {
     bool awaits_terms; /* a change that is not patient, and yet is kept where another host has
                           claimed what it looks at; the caller's */
     bool skips_room_wait; /* a patient change from a thread that must not wait; the caller's */
+    bool is_unhurried;    /* submitting it does not wake the loop; the caller's */
     bool is_durable; /* a majority is to have it on disk when it ends; the caller's */
     uint64_t synced_ino; /* of an fsync; 0: a barrier that waits for apply; the caller's */
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */

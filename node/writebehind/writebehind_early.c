@@ -1,8 +1,17 @@
-/* Lets the calls of a mount with the option `relaxed` return before their changes are confirmed, and
- * makes snapshots and recalls wait for those changes. See docs/internals/early-changes.md. */
+/* Lets the calls of a mount with the option `relaxed` return before their changes are confirmed,
+ * and makes snapshots and recalls wait for those changes. See docs/internals/early-changes.md. */
 #include "node/writebehind/writebehind_internal.h"
 
 #include <sys/param.h>
+
+/* Sending a small change alone costs more processor time than executing it. */
+enum { BATCH_CHANGES = 16, BATCH_CHANGE_SIZE_MAX = 64 * 1024 };
+
+bool writebehind_may_batch(const struct writebehind *w, const struct request *r)
+{
+    return r->stream.role == STREAM_EARLY && r->size < BATCH_CHANGE_SIZE_MAX &&
+           w->claimer.queue.last % BATCH_CHANGES != 0;
+}
 
 /* The late changes of a file with an error are skipped, so such a file gets no early ones. */
 bool writebehind_return_early(struct writebehind *w, const struct request *r)

@@ -59,6 +59,7 @@ static void submit(struct writebehind *w, const struct fs_command *c, bool is_sp
                        .is_speculative = is_speculative,
                        .generation = c->term,
                        .number = c->number};
+    s->request.is_unhurried = c->op == FS_AHEAD && w->early.is_batching;
     clients_submit(w->edges.clients, &s->request);
 }
 

@@ -37,6 +37,7 @@ struct writebehind_early {
     /* A no-op in `barrier_slot` waits until the changes up to `barrier` are confirmed. */
     struct barrier_position barrier;
     uint64_t barrier_slot;
+    bool is_batching;       /* the change that is being submitted can wait for later ones */
     bool is_late_in_flight; /* a late change, or a step of its refusal */
 };
 
@@ -123,6 +124,8 @@ bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *vie
 
 /* Returns true if @r, which waits for its confirmation, may return now. */
 bool writebehind_return_early(struct writebehind *w, const struct request *r);
+/* The last change of the queue, which @r has just made, can be sent together with later ones. */
+bool writebehind_may_batch(const struct writebehind *w, const struct request *r);
 /* Any thread, without the lock. An unconfirmed change has returned early. */
 bool writebehind_has_early(const struct writebehind *w);
 /* A no-op is proposed for @slot. */

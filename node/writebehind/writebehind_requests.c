@@ -59,6 +59,7 @@ static struct step wait_for(struct writebehind *w, struct request *r, enum wait_
         r->passing.list = list;
         r->passing.has_waited = true;
         request_set_wait(r, reason);
+        clients_hurry(w->edges.clients); /* @r may wait for a batch of early changes */
     }
     return (struct step){STEP_WAIT, 0};
 }
@@ -132,7 +133,9 @@ static int commit(struct writebehind *w, const struct request *r, struct fs_comm
     w->totals.bytes_total += size;
     if (r->passing.expects_fsync)
         (void)writebehind_request_sync(w, claimer_barrier(&w->claimer));
+    w->early.is_batching = writebehind_may_batch(w, r);
     writebehind_perform(w, &out);
+    w->early.is_batching = false;
     return 0;
 }
 
@@ -314,7 +317,8 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
                      outcome->verdict != FS_LOCK_QUEUED && atomic_load(&w->is_allowed);
     struct claimer_effects out = {.count = 0};
     pthread_mutex_lock(&w->lock);
-    if (error == 0 && !r->was_ahead) /* an inherited result may come from an old slot that is replayed */
+    if (error == 0 &&
+        !r->was_ahead) /* an inherited result may come from an old slot that is replayed */
         writebehind_note_time(w, !r->passing.is_inherited);
     may_claim &= !w->is_removal_due;
     claimer_end(&w->claimer, &r->passing.synchronous, may_claim ? r->passing.dir : 0,
