@@ -3,11 +3,12 @@
  *
  * With the mount option `relaxed`, a call can return before a majority has its change. If an outage
  * then ends the generation, the host submits the change again as a late change (struct fs_late).
- * The record of the generation continues to count its changes, so each is applied once and in order.
+ * The record of the generation continues to count its changes, so each is applied once and in
+ * order.
  *
  * Other hosts may have used the file in between. A late change is *overtaken* if it would undo
- * their change, and is then refused. Inodes record the necessary changes only while another host may
- * have late changes, so most of them never grow by these fields.
+ * their change, and is then refused. Inodes record the necessary changes only while another host
+ * may have late changes, so most of them never grow by these fields.
  *
  * The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_LATE_H

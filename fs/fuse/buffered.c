@@ -21,7 +21,8 @@ struct request_stream buffered_descriptor(uint64_t ino, uint64_t handle)
 
 int buffered_error(const struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    return streams_descriptor_error(f->config.streams, buffered_descriptor(ino, handle).ino, handle);
+    return streams_descriptor_error(f->config.streams, buffered_descriptor(ino, handle).ino,
+                                    handle);
 }
 
 struct request_stream buffered_classify(fuse_req_t fuse, const struct fs_command *command,

@@ -4,8 +4,8 @@
  * that the mount option `buffered` covers (docs/internals/buffered-writes.md). Each buffer becomes
  * one FS_WRITE, and is freed when that has ended. If it is refused, the stream keeps the error.
  *
- * The table also keeps the errors of late changes (docs/internals/early-changes.md), each in an entry
- * that stands for all descriptors of its file.
+ * The table also keeps the errors of late changes (docs/internals/early-changes.md), each in an
+ * entry that stands for all descriptors of its file.
  *
  * The memory is part of the takeover state, so the daemon can be killed between any two stores.
  * Only node/writebehind changes buffers, under its own lock. Other functions are thread-safe. */

@@ -27,8 +27,8 @@ int write_buffer_save(struct write_buffer *b);
 
 /* ---- state ---- */
 
-/* Stored in the buffer as it is. Version 0.3.0 stored the first four fields only, and versions up to
- * 1.0.0 the first seven. */
+/* Stored in the buffer as it is. Version 0.3.0 stored the first four fields only, and versions up
+ * to 1.0.0 the first seven. */
 struct write_buffer_extent {
     uint64_t generation;
     uint64_t first, last; /* the changes in the buffer; first > last: none */
@@ -43,7 +43,8 @@ struct write_buffer_extent {
     uint64_t returned;   /* the calls of the changes up to this one may have returned early */
     uint64_t abandoned;  /* those up to this one were made through a mount that has ended */
     uint64_t open_slot;  /* the generation was still open in this slot */
-    /* The store had applied this slot when a change that had returned early last left the buffer. */
+    /* The store had applied this slot when a change that had returned early last left the buffer.
+     */
     uint64_t returned_slot;
 };
 struct write_buffer_extent write_buffer_extent(const struct write_buffer *b);
@@ -122,7 +123,8 @@ int write_buffer_reader_new(struct write_buffer *b, struct write_buffer_reader *
 void write_buffer_reader_free(struct write_buffer_reader *r);
 /* Combines the buffer with @store, an open snapshot. *@together reads both, or is @store itself if
  * the buffer is not valid over it. -EAGAIN: changes have left the buffer since that snapshot, or
- * are being written late; take a new one. -EIO: the snapshot shows that confirmed changes are lost. */
+ * are being written late; take a new one. -EIO: the snapshot shows that confirmed changes are lost.
+ */
 int write_buffer_read_begin(struct write_buffer_reader *r, struct store_reader *store,
                             struct store_reader **together);
 /* True: something that was read through @together depends on an unconfirmed change that has not

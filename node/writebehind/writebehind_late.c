@@ -1,5 +1,5 @@
-/* Writes the changes that have returned early, if their claim generation has ended without them. See
- * docs/internals/early-changes.md.
+/* Writes the changes that have returned early, if their claim generation has ended without them.
+ * See docs/internals/early-changes.md.
  *
  * One command is in flight at a time. A change leaves the queue when the store has counted it, as
  * in an open generation, so a new daemon simply continues with the first change of the queue. A
@@ -115,7 +115,8 @@ static bool record_refusal(struct late_change change, int error, uint64_t slot)
 }
 
 /* SQLite believes that the refused pages are in the main file, and would reset or remove the file
- * that has their other copy. The loss of its locks prevents that, and precedes all waiting calls. */
+ * that has their other copy. The loss of its locks prevents that, and precedes all waiting calls.
+ */
 static void refuse(struct late_change change, int error, uint64_t slot)
 {
     struct writebehind *w = change.writebehind;

@@ -184,7 +184,8 @@ static bool refuses_open(struct frontend *f, pid_t thread, uint64_t ino)
     return dir && refuses_name(f, thread, dir, name, false);
 }
 
-/* The store is searched only if the name may have been displaced, or was given to another daemon. */
+/* The store is searched only if the name may have been displaced, or was given to another daemon.
+ */
 bool database_guard_may_be_wal(struct frontend *f, uint64_t ino)
 {
     char path[FILE_NAME_MAX + 2], *name = path + 1;

@@ -70,7 +70,8 @@ void append_prepare(struct call *c, struct fs_command *write)
         doubted_sizes_add(&f->doubted_sizes, write->ino);
     /* An examined write can use write-behind despite the doubt. A stream is buffered only at the
      * end of its file. */
-    bool is_stream = c->request.stream.role != STREAM_NONE && c->request.stream.role != STREAM_EARLY;
+    bool is_stream =
+        c->request.stream.role != STREAM_NONE && c->request.stream.role != STREAM_EARLY;
     if (doubted_sizes_has(&f->doubted_sizes, write->ino) && !is_stream)
         write->flags |= caller_appends(c->caller, NULL) ? FS_WRITE_APPEND : 0;
     else

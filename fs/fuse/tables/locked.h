@@ -20,9 +20,9 @@ struct locked_key {
     uint64_t ino, owner, handle;
 };
 
-/* A file handle has a number in its lower bits. If it was opened with O_RDWR, the upper bits are the
- * service that opened it. No descriptor has the following bits in its handle.
- * They mark a PID lock (fs/fuse/locks/pid_locks.h). */
+/* A file handle has a number in its lower bits. If it was opened with O_RDWR, the upper bits are
+ * the service that opened it. No descriptor has the following bits in its handle. They mark a PID
+ * lock (fs/fuse/locks/pid_locks.h). */
 #define HANDLE_PID_LOCK            (UINT64_C(3) << (HANDLE_NUMBER_BITS - 2))
 #define HANDLE_IS_PID_LOCK(handle) (((handle) & HANDLE_PID_LOCK) == HANDLE_PID_LOCK)
 
