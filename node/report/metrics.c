@@ -133,7 +133,7 @@ static const struct number of_status[] = {
      "core dump.",
      0},
     {"paxfs_buffered_bytes", GAUGE, "ahead.buffered_bytes",
-     "Size of the returned writes that a majority has not confirmed yet.", 0},
+     "Size of the buffered writes that a majority has not confirmed yet.", 0},
     {"paxfs_buffered_refused_files", GAUGE, "ahead.refused_files",
      "Files that lack returned writes of this host, which were refused after an outage.", 0},
     {"paxfs_early_changes_total", COUNTER, "ahead.early_changes",
