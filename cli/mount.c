@@ -13,6 +13,7 @@
 #include "base/text/arguments.h"
 #include "base/escape.h"
 #include "cli/common/asking.h"
+#include "cli/common/can_stop.h"
 #include "cli/common/starting.h"
 #include "base/text/complain.h"
 #include "base/programs.h"
@@ -330,6 +331,7 @@ static void sync_before_unmount(const char *dir)
             "yet; keep this host running until '%s' shows an empty write-behind buffer.",
             dir, rc == -ETIMEDOUT ? "no majority completed it within 5 s" : strerror(-rc),
             COMMAND("status"));
+    can_stop_warn_of_refusals(mount.source);
 }
 
 int command_umount(int argc, char **argv)

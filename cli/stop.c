@@ -12,6 +12,7 @@
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
+#include "cli/common/can_stop.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "mount-helper/containers.h"
@@ -65,9 +66,8 @@ static void warn_if_needed(const char *state_dir)
     const msgpack_object *ahead = admin_get(&status.result, "ahead");
     if (admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
         complain("warning: with the option relaxed, writes have returned that no majority has "
-                 "confirmed, and they can be lost; after the next start, see whether '%s' reports "
-                 "write_refused",
-                 COMMAND("status"));
+                 "confirmed, and they can be lost; after the next start, look for the events "
+                 "write_refused in the daemon's log");
     if (admin_get_u64(ahead, "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
@@ -98,6 +98,7 @@ int command_stop(int argc, char **argv)
     char starting[256];
     bool is_starting = !daemon_await_takeover(state_dir, starting, sizeof starting);
     asking_warn_of_one_copy(state_dir);
+    can_stop_warn_of_refusals(state_dir);
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */

@@ -1,10 +1,13 @@
 #include "cli/common/can_stop.h"
 
 #include <poll.h>
+#include <string.h>
 
 #include "base/exit_codes.h"
 #include "base/limits.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "mount-helper/daemon.h"
 #include "rpc/render/render.h"
 
 enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
@@ -56,4 +59,22 @@ void can_stop_print(FILE *out, const msgpack_object *status)
         render_reasons(out, status);
         render_membership(out, status);
     }
+}
+
+void can_stop_warn_of_refusals(const char *state_dir)
+{
+    char code[32], text[512];
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    const msgpack_object *mount = admin_get(&status.result, "mount");
+    const msgpack_object_array *reasons = admin_get_array(&status.result, "reasons");
+    bool may_be_relaxed = admin_get_bool(mount, "relaxed", true); /* also without a mount */
+    for (uint32_t i = 0; may_be_relaxed && i < reasons->size; i++) {
+        admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
+        if (strcmp(code, "write_refused") == 0)
+            complain("warning: %s. Check the files of the events write_refused in the daemon's log",
+                     admin_get_text(&reasons->ptr[i], "text", text, sizeof text, ""));
+    }
+    admin_response_deinit(&status);
 }

@@ -1,4 +1,4 @@
-/* cli/common/can_stop.h: `paxfs status --can-stop`. */
+/* cli/common/can_stop.h: `paxfs status --can-stop`, and the warning before a stop or an unmount. */
 #ifndef CLI_COMMON_CAN_STOP_H
 #define CLI_COMMON_CAN_STOP_H
 
@@ -12,5 +12,8 @@ void can_stop_await_evidence(void);
 /* Returns 0 if the other hosts can spare this one and it could rejoin them, and otherwise 1. */
 int can_stop_exit(const msgpack_object *status);
 void can_stop_print(FILE *out, const msgpack_object *status);
+/* Repeats the report of refused writes, which ends with the daemon. With the mount option
+ * `relaxed`, the program that made them may have received no error. */
+void can_stop_warn_of_refusals(const char *state_dir);
 
 #endif

@@ -2,13 +2,13 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/text/advice.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
+#include "node/report/health/remedies.h"
 #include "node/writebehind/writebehind.h"
 #include "rpc/admin.h"
 
@@ -23,14 +23,15 @@ void writebehind_report_add_reason(const struct host *h, struct health *health)
     uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
     if (count == 0)
         return;
-    struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "write_refused",
-                                         "remove or rewrite the files that root's status lists as "
-                                         "REFUSED; to keep them as they are, run %s",
-                                         COMMAND("ahead acknowledge"));
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "write_refused",
+        "check the files that root's status lists as REFUSED, and remove or rewrite the incomplete "
+        "ones; to keep the files as they are, run %s",
+        COMMAND("ahead acknowledge"));
     snprintf(r->text, sizeof r->text,
-             "the file with inode %" PRIu64 " lacks its end, because buffered writes were refused "
-             "(%s); affected files: %" PRIu32,
-             list[0].ino, strerror(list[0].error), count);
+             "the file with inode %" PRIu64 " lacks changes that had returned on this host, and "
+             "were then refused (%s); affected files: %" PRIu32,
+             list[0].ino, remedy_refusal_cause(list[0].error), count);
 }
 
 static void pack_losses(struct buffer *b, const struct sources *s)

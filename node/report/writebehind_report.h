@@ -12,7 +12,7 @@ struct buffer;
 void writebehind_report_pack(struct buffer *b, const struct sources *s);
 /* This host has a mount, and a loss has stopped it. */
 bool writebehind_report_is_stopped(const struct host *h);
-/* Adds the reason `write_refused`, if buffered data was refused. */
+/* Adds the reason `write_refused`, if buffered data or a late change was refused. */
 void writebehind_report_add_reason(const struct host *h, struct health *health);
 
 #endif

@@ -222,6 +222,10 @@ const char *remedy_refusal_cause(int error)
         return "another host has changed or deleted the file meanwhile";
     case ENOTCONN:
         return "the mount ended before the changes could be sent";
+    case EIO:
+        return "Input/output error, as after a fence or a broken lock";
+    case EROFS:
+        return "this host may no longer change the file's volume or exclusive quota";
     default:
         return strerror(error);
     }

@@ -1,12 +1,14 @@
 """How the mount option `relaxed` reaches the daemon, and how the commands report it."""
-import os
+import contextlib, os
 
 import outages
-from harness import MOUNT, PAXFS, check, run, test, wait_until
+from harness import MOUNT, PAXFS, Failed, check, run, test, wait_until
 from outages import paxfs, reasons
 from releases import LAST, await_level_begun, finish, level, released_programs
+from unconfirmed import ATTEMPTS, LEASE_S, Call, other_than, read, write
 
 INACTIVE = "has no effect"
+OLD, EARLY, NEWER = b"old data", b"returned", b"new data"
 
 
 def up(c):
@@ -111,3 +113,104 @@ def beside_the_last_release_the_option_waits_for_its_feature_level(c):
     wait_until(lambda: "is finished" in finish(c, 1, expect=None), 30, "the rise")
     await_users(c, "n1")
     check("relaxed_inactive" not in reasons(c, 1), status_text(c, 1))
+
+
+def ahead(c, k, key):
+    return c.status(k)["ahead"][key]
+
+
+@contextlib.contextmanager
+def stranded(c, k):
+    """Yields the name of a closed file while node @k is cut off, and has an early write to it that the others lack.
+    A write is early only until the read lease ends, so an attempt can fail on a busy machine."""
+    def is_early():
+        before = ahead(c, k, "early_changes")
+        write(c.mnt(k, name), OLD, 0)
+        return ahead(c, k, "early_changes") > before
+    for attempt in range(ATTEMPTS):
+        name = "n%d-%d/file" % (k, attempt)
+        c.claim(k, os.path.dirname(name))
+        write(c.mnt(k, name), OLD)
+        wait_until(is_early, 20, "n%d replies early" % k)
+        wait_until(lambda: ahead(c, k, "early_unconfirmed") == 0, 20, "the write is confirmed")
+        with outages.cut(c, k):
+            call = Call("the write", lambda: write(c.mnt(k, name), EARLY, 0))
+            call.thread.join(2 * LEASE_S)
+            if call.has_returned():
+                call.result()
+                yield name
+                return
+        call.result()
+    raise Failed("in %d attempts, no write returned while n%d was cut off" % (ATTEMPTS, k))
+
+
+def await_refusal(c, k, name, cause):
+    """Returns the text of the reason."""
+    text = wait_until(lambda: reasons(c, k).get("write_refused"), 30, "n%d reports write_refused" % k)
+    inode = os.stat(c.mnt(other_than(c, k), name)).st_ino
+    check("inode %d " % inode in text and cause in text and "buffered" not in text, text)
+    output = status_text(c, k)
+    check("%s (inode %d): %s" % (name, inode, cause) in output and "ahead acknowledge" in output, output)
+    return text
+
+
+@test(up=False)
+def a_stop_with_a_quorum_keeps_every_write_that_has_returned(c):
+    def write_until_error():
+        returned = 0
+        with contextlib.suppress(OSError), open(path, "wb", 0) as f:
+            while True:
+                returned += f.write(EARLY)
+        return returned
+    up(c.with_options("relaxed"))
+    path = c.claim(1, "log") + "/file"
+    writer = Call("the writer", write_until_error)
+    wait_until(lambda: ahead(c, 1, "early_changes") > 200, 20, "n1 replies early")
+    paxfs(c, 1, "stop")
+    returned, size = writer.result(), len(read(c.mnt(2, "log/file")))
+    check(size >= returned, "the file has %d bytes, but %d have returned" % (size, returned))
+
+
+@test(up=False)
+def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        check("returned changes that only this host has: 1" in status_text(c, 1), status_text(c, 1))
+        check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
+        output = run(PAXFS, "umount", c.mnt(1)).output
+        check("cannot sync" in output and "keep this host running" in output, output)
+    wait_until(lambda: ahead(c, 1, "late_changes") == 1, 30, "the write is late")
+    check(read(c.mnt(2, name)) == EARLY, "the write is lost")
+
+
+@test(up=False)
+def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
+        output = paxfs(c, 1, "stop").output
+        check("with the option relaxed" in output and "write_refused in the daemon's log" in output, output)
+    c.start(1)
+    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+    check("event=write_refused" in c.log(1), "the log lacks the event")
+
+
+@test(up=False)
+def an_unmount_and_a_stop_repeat_the_report_of_a_refusal(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        write(c.mnt(2, name), NEWER, 0)
+    text = await_refusal(c, 1, name, "another host has changed or deleted the file meanwhile")
+    output = run(PAXFS, "umount", c.mnt(1)).output
+    check(text in " ".join(output.split()), output)
+    wait_until(lambda: c.status(1)["mount"] is None, 20, "n1 has no mount")
+    output = paxfs(c, 1, "stop").output
+    check(text in " ".join(output.split()), output)
+
+
+@test(up=False)
+def the_status_names_a_fence_as_the_cause_of_a_refusal(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        paxfs(c, 2, "fence", "n1")
+    await_refusal(c, 1, name, "Input/output error, as after a fence or a broken lock")
