@@ -22,7 +22,7 @@ static uint8_t again[COMMAND_SIZE_MAX], change[COMMAND_SIZE_MAX];
 enum { OP_CODES = 128 };
 
 static struct {
-    uint64_t accepted, refused, outcomes, stripped_copies, changes_in_write_behind;
+    uint64_t accepted, refused, outcomes, stripped_copies, changes_in_write_behind, late_changes;
     uint64_t ops[OP_CODES];
 } reached;
 
@@ -128,6 +128,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     if (fs_command_decode(bytes, size, &c) == 0) {
         reached.accepted++;
         reached.ops[c.op]++;
+        reached.late_changes += c.late.generation != 0;
         check_views(&c, bytes, size);
         if (c.op == FS_AHEAD)
             check_ahead(&c);
@@ -234,6 +235,8 @@ static struct fs_command any_command(struct tree_snapshot_history *history, stru
     if (c.data_size > 2000)
         c.data_size = 2000;
     c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
+    if (fs_command_can_be_late(&c) && prng_below(prng, 4) == 0)
+        c.late = (struct fs_late){1 + prng_below(prng, 3), prng_next(prng), prng_next(prng)};
     if (number % 4 == 0)
         c = command_of_any_op(prng);
     if (number % 4 == 1)
@@ -253,6 +256,7 @@ static bool has_reached_minimums(void)
     EXPECT_REACHED(outcomes, 20);
     EXPECT_REACHED(stripped_copies, 1000);
     EXPECT_REACHED(changes_in_write_behind, 10000);
+    EXPECT_REACHED(late_changes, 100);
     return reached_all();
 }
 

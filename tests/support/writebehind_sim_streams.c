@@ -87,7 +87,8 @@ static void submit(struct sim_stream *s, enum stream_role role)
     const struct fs_command c = {
         .op = FS_WRITE, .ino = s->ino, .offset = s->returned, .data = &byte, .data_size = 1};
     s->request = (struct request){.complete = on_complete, .patient = true};
-    s->request.stream = (struct request_stream){s->closes ? STREAM_FLUSH : role, s->ino, 0};
+    s->request.stream =
+        (struct request_stream){.role = s->closes ? STREAM_FLUSH : role, .handle = s->ino};
     if (!s->closes) {
         s->request.call = s->call;
         int rc = request_encode(&s->request, &c);

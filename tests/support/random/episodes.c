@@ -251,6 +251,17 @@ static void submit_changes(struct episodes *e, uint64_t generation, const struct
          .data_size = changes->size);
 }
 
+/* Node 2 appends behind the write of another host, and gives up its overtaken second change. */
+static void write_late(struct episodes *e, uint64_t file)
+{
+    uint64_t generation = claim(e, e->dir), slot = e->log->last;
+    STEP(e, 1, .op = FS_END, .term = generation, .number = 0);
+    STEP(e, 1, .op = FS_WRITE, .ino = file, DATA(file_data));
+    STEP(e, 2, .op = FS_WRITE, .ino = file, .flags = FS_WRITE_APPEND, DATA(file_data),
+         .has_service = true, .late = {generation, 1, slot});
+    STEP(e, 2, .op = FS_SKIP, .term = generation, .number = 2);
+}
+
 static void write_behind_in_directory(struct episodes *e)
 {
     struct changes changes = {.size = 0};
@@ -262,6 +273,8 @@ static void write_behind_in_directory(struct episodes *e)
     submit_changes(e, generation, &changes);
     STEP(e, 1, .op = FS_WANT, .term = generation, .parent = e->dir);
     STEP(e, 2, .op = FS_YIELD, .term = generation, .number = changes.count + 1);
+    if (decided_log_level(e->log) >= LEVEL_LATE_CHANGES)
+        write_late(e, create_file(e, "late"));
 }
 
 /* Another host ends the claim, and the claimer reports its lost changes. */

@@ -139,6 +139,15 @@ static const struct fs_command samples[] = {
      .name_size = 1,
      .has_service = true,
      .service = 0x1234},
+    {.op = FS_SKIP, .term = 3, .number = 4},
+    {.op = FS_WRITE,
+     .ino = 9,
+     .through = 12,
+     .data = "data",
+     .data_size = 4,
+     .has_service = true,
+     .service = 0x1234,
+     .late = {3, 4, 77}},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -229,6 +238,9 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "014de8030000640000000900000000000000",
     "014fe803000064000000010000000900000000000000010000003132333435363738",
     "02073412e8030000640000000700000000000000010072",
+    "0152e80300006400000003000000000000000400000000000000",
+    "038a3412030000000000000004000000000000004d00000000000000e8030000640000000c00000000000000"
+    "09000000000000000000000000000000000000000400000064617461",
 };
 
 static size_t encode_sample(size_t i)
@@ -482,6 +494,58 @@ Test(fs_command, may_end_with_groups_from_the_fourth_level_on)
     c.group_count++;
     size = fs_command_encode(&c, bytes, sizeof bytes);
     cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
+}
+
+Test(fs_command, is_late_only_as_a_write_or_a_change_of_attributes)
+{
+    static const struct {
+        struct fs_command c;
+        int rc;
+    } cases[] = {
+        {{.op = FS_WRITE, .ino = 9}, 0},
+        {{.op = FS_SETATTR, .ino = 9, .set = FS_SET_MODE}, 0},
+        {{.op = FS_SETATTR, .ino = 9, .set = FS_SET_MODE | FS_SET_SIZE}, -EBADMSG},
+        {{.op = FS_FALLOCATE, .ino = 9}, -EBADMSG},
+        {{.op = FS_SKIP, .term = 3}, -EBADMSG},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct fs_command out, c = cases[i].c;
+        c.late = (struct fs_late){3, 4, 77};
+        size_t size = fs_command_encode(&c, bytes, sizeof bytes);
+        cr_expect_eq(fs_command_decode(bytes, size, &out), cases[i].rc, "case %zu", i);
+    }
+}
+
+Test(fs_command, that_is_late_has_a_service_and_a_generation_and_cannot_be_made_ahead)
+{
+    enum { GENERATION_OFFSET = 4 };
+    struct fs_command out, c = {.op = FS_WRITE, .ino = 9, .service = 5, .late = {3, 4, 77}};
+    size_t size = fs_command_encode(&c, bytes, sizeof bytes);
+    cr_assert_eq(fs_command_decode(bytes, size, &out), 0);
+    cr_expect(out.late.generation == 3 && out.late.number == 4 && out.late.slot == 77);
+    cr_expect(out.has_service && out.service == 5);
+    cr_expect_eq(fs_command_level(&out), LEVEL_LATE_CHANGES);
+    cr_expect_eq(fs_ahead_decode(bytes, size, &out), -EBADMSG);
+    bytes[GENERATION_OFFSET] = 0;
+    cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
+}
+
+Test(fs_command, the_largest_early_write_fits_both_as_a_buffered_and_as_a_late_change)
+{
+    static uint8_t data[WRITE_SIZE_MAX], groups[4 * FS_GROUPS_MAX];
+    struct fs_command out, c = {.op = FS_WRITE, .ino = 9, .through = 1, .has_service = true};
+    c.data = data;
+    c.data_size = sizeof data;
+    c.groups = groups;
+    c.group_count = FS_GROUPS_MAX;
+    uint64_t time_ns;
+    size_t size = fs_ahead_encode(bytes, AHEAD_DATA_MAX, 11, &c);
+    struct cursor changes = cursor_of(bytes, size);
+    cr_assert_eq(fs_ahead_take(&changes, &time_ns, &out), 0);
+    cr_expect(cursor_done(&changes) && time_ns == 11 && out.data_size == sizeof data);
+    cr_expect_eq(fs_ahead_encode(bytes, size - 1, 11, &c), 0);
+    c.late = (struct fs_late){3, 4, 77};
+    cr_expect_gt(fs_command_encode(&c, bytes, COMMAND_SIZE_MAX), 0);
 }
 
 Test(fs_command, a_sync_request_is_a_trailing_field_of_the_fifth_level)

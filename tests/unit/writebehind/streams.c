@@ -13,7 +13,7 @@ static struct request request;
 static void start(void)
 {
     streams = streams_new(&memory);
-    request.stream = (struct request_stream){STREAM_WRITE, HANDLE, 5};
+    request.stream = (struct request_stream){.role = STREAM_WRITE, .handle = HANDLE, .service = 5};
 }
 
 static void stop(void)
