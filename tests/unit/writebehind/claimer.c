@@ -555,3 +555,77 @@ Test(claimer, claimed_files_leave_room_for_two_new_logs)
         claimer_on_written(&c, 7 + i % 2, FS_ROOT_INO, ++now_ns, &out);
     cr_expect_eq(out.count, 1);
 }
+
+/* ---- early changes ---- */
+
+static bool may_return(uint64_t number)
+{
+    return claimer_may_return(&c, true, (struct barrier_position){1, number});
+}
+
+Test(claimer, lets_a_change_return_only_behind_returned_or_confirmed_ones)
+{
+    begin_with(4);
+    cr_expect(may_return(1) && !may_return(2));
+    claimer_on_returned(&c, 1);
+    cr_expect(!may_return(1) && may_return(2) && !may_return(3));
+    cr_expect_eq(claimer_count_returned(&c), 1);
+    claimer_on_confirmed(&c, 2);
+    cr_expect(may_return(3) && claimer_count_returned(&c) == 0);
+    cr_expect_not(claimer_may_return(&c, true, (struct barrier_position){2, 3}));
+}
+
+Test(claimer, lets_no_change_return_if_another_host_may_get_its_file)
+{
+    begin_with(1);
+    cr_expect_not(claimer_may_return(&c, false, claimer_barrier(&c)), "without a lease");
+    claimer_on_ending(&c, c.applied + 1);
+    cr_expect_not(may_return(1));
+    applied(c.generation);
+    cr_expect(may_return(1), "the end has failed");
+    claimer_on_recall(&c, 1, DIR);
+    cr_expect_not(may_return(1));
+}
+
+/* The generation ends with three changes, of which two have returned early. */
+static void end_with_early_changes(uint64_t confirmed)
+{
+    begin_with(3);
+    claimer_on_returned(&c, 2);
+    if (confirmed)
+        claimer_on_confirmed(&c, confirmed);
+    cr_expect_not(claimer_has_late(&c));
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+}
+
+Test(claimer, keeps_its_queue_and_claims_nothing_until_the_late_changes_are_counted)
+{
+    end_with_early_changes(0);
+    cr_expect(out.count == 0 && claimer_has_late(&c) && !may_return(3));
+    cr_expect_not(claims_after_change_in(DIR, 0) || claims_after_change_in(DIR, 0));
+    applied((struct claimer_generation){.number = 1, .applied = 1, .is_over = true});
+    cr_expect(out.count == 1 && claimer_has_late(&c));
+    expect_effect(0, CLAIMER_DROP, 1, 0);
+    applied((struct claimer_generation){.number = 1, .applied = 2, .is_over = true});
+    cr_expect(out.count == 2 && !claimer_has_late(&c));
+    expect_effect(0, CLAIMER_DROP, 2, 0);
+    expect_effect(1, CLAIMER_DISCARD, 3, 3);
+    cr_expect(claims_after_change_in(DIR, 0));
+}
+
+Test(claimer, loses_the_early_changes_behind_a_lost_one)
+{
+    end_with_early_changes(1);
+    expect_effect(0, CLAIMER_LOST, 1, 2);
+    expect_effect(1, CLAIMER_DISCARD, 1, 3);
+    cr_expect_not(claimer_has_late(&c));
+}
+
+Test(claimer, counts_the_late_changes_as_lost_if_they_are_given_up)
+{
+    end_with_early_changes(0);
+    claimer_lose_late(&c, &out);
+    expect_effect(0, CLAIMER_LOST, 1, 2);
+    expect_effect(1, CLAIMER_DISCARD, 1, 3);
+    cr_expect_not(claimer_has_late(&c));
+}

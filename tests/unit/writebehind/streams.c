@@ -155,3 +155,25 @@ Test(streams, a_failed_core_dump_fails_only_its_descriptor)
     cr_expect_eq(streams_handle_error(streams, HANDLE + 1), EIO);
     cr_expect_eq(streams_list_refusals(streams, (struct stream_refusal[STREAM_ENTRIES_MAX]){0}), 0);
 }
+
+Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_writing)
+{
+    cr_assert(streams_refuse_late(streams, INO, HANDLE, ESTALE, 50));
+    restart();
+    cr_expect_eq(streams_file_error(streams, INO), ESTALE);
+    cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
+    cr_expect_eq(streams_descriptor_error(streams, INO, HANDLE), ESTALE);
+    cr_expect_eq(streams_descriptor_error(streams, INO, HANDLE + 1), 0, "it was opened later");
+    cr_expect_eq(streams_descriptor_error(streams, 0, HANDLE), 0, "it is read-only");
+    cr_expect_eq(streams_descriptor_error(streams, INO + 1, HANDLE), 0);
+    streams_on_file_closed(streams, INO);
+    cr_expect_not(streams_have_errors(streams));
+}
+
+Test(streams, the_refused_late_changes_of_a_file_share_one_entry)
+{
+    for (uint64_t ino = INO; ino < INO + STREAM_ENTRIES_MAX; ino++)
+        cr_assert(streams_refuse_late(streams, ino, 0, ESTALE, 50));
+    cr_expect(streams_refuse_late(streams, INO, 0, EIO, 51));
+    cr_expect_not(streams_refuse_late(streams, INO + STREAM_ENTRIES_MAX, 0, EIO, 51));
+}

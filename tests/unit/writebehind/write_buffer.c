@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -537,14 +538,14 @@ Test(write_buffer, keeps_the_confirmed_number_and_the_stop_for_the_next_daemon)
     cr_expect_not(write_buffer_extent(buffer).is_stopped);
 }
 
-/* Replaces the extent with its first four fields, as version 0.3.0 stored it. */
-static void shorten_extent(struct write_buffer_extent extent)
+/* Replaces the extent with its first @fields, as an earlier version stored it. */
+static void shorten_extent(struct write_buffer_extent extent, size_t fields)
 {
     char path[32], name[] = "extent";
     MDB_env *env;
     MDB_txn *txn;
     MDB_dbi head;
-    MDB_val key = {sizeof name, name}, value = {4 * sizeof(uint64_t), &extent};
+    MDB_val key = {sizeof name, name}, value = {fields * sizeof(uint64_t), &extent};
     snprintf(path, sizeof path, "/proc/self/fd/%d", memory);
     cr_assert_eq(mdb_env_create(&env), 0);
     cr_assert_eq(mdb_env_set_maxdbs(env, 1), 0);
@@ -562,7 +563,7 @@ Test(write_buffer, of_version_0_3_0_has_only_confirmed_changes)
     cr_assert_eq(make_file("b"), 0);
     struct write_buffer_extent extent = write_buffer_extent(buffer);
     close_buffer();
-    shorten_extent(extent);
+    shorten_extent(extent, 4);
     open_buffer();
     extent = write_buffer_extent(buffer);
     cr_expect(extent.first == 1 && extent.last == 2 && extent.confirmed == 2);
@@ -580,6 +581,92 @@ Test(write_buffer, leaves_an_allocation_to_the_log)
     cr_expect_eq(store_fixture_attr(&f, c.ino).size, MIB);
     c.mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
     cr_expect_eq(make(&c), 0);
+}
+
+/* ---- early changes ---- */
+
+/* Buffers two writes to a new file, of which the first returns early. */
+static struct fs_command return_first_write(void)
+{
+    struct fs_command c = {.op = FS_WRITE, .data = "x", .data_size = 1};
+    c.ino = made(op_create(&f, dir, "file", 0644, 0));
+    cr_assert_eq(make(&c), 0);
+    cr_assert_eq(make(&c), 0);
+    cr_assert_eq(write_buffer_return(buffer, 1), 0);
+    return c;
+}
+
+Test(write_buffer, does_not_mark_a_read_of_a_change_that_has_returned_early)
+{
+    return_first_write();
+    cr_expect(is_lookup_unconfirmed("file"));
+    cr_assert_eq(write_buffer_return(buffer, 2), 0);
+    cr_expect_not(is_lookup_unconfirmed("file"));
+}
+
+Test(write_buffer, knows_whether_the_early_changes_up_to_some_time_are_confirmed)
+{
+    cr_expect_not(write_buffer_is_unconfirmed(buffer, write_buffer_last_returned(buffer)));
+    return_first_write();
+    uint64_t first = write_buffer_last_returned(buffer);
+    cr_assert_eq(write_buffer_return(buffer, 2), 0);
+    uint64_t second = write_buffer_last_returned(buffer);
+    cr_expect(write_buffer_is_unconfirmed(buffer, first));
+    cr_assert_eq(write_buffer_confirm(buffer, 1), 0);
+    reopen();
+    cr_expect_not(write_buffer_is_unconfirmed(buffer, first));
+    cr_expect(write_buffer_is_unconfirmed(buffer, second));
+    cr_assert_eq(write_buffer_discard(buffer, 1), 0);
+    cr_expect_not(write_buffer_is_unconfirmed(buffer, second));
+}
+
+Test(write_buffer, keeps_the_marks_of_early_changes_until_the_next_generation)
+{
+    struct fs_command write = return_first_write();
+    cr_assert_eq(write_buffer_abandon(buffer), 0);
+    cr_assert_eq(write_buffer_return(buffer, 2), 0);
+    reopen();
+    struct write_buffer_extent extent = write_buffer_extent(buffer);
+    cr_expect(extent.abandoned == 1 && extent.returned == 2 && extent.open_slot == f.slot);
+    cr_assert_eq(op_end(&f, generation(), 0).error, 0);
+    cr_assert_eq(write_buffer_discard(buffer, 1), 0);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_assert_eq(make(&write), 0);
+    extent = write_buffer_extent(buffer);
+    cr_expect(extent.last == 1 && extent.abandoned == 0 && extent.returned == 0);
+}
+
+Test(write_buffer, is_not_combined_with_a_snapshot_that_lacks_late_changes)
+{
+    struct store_reader *old;
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    cr_assert_eq(op_yield(&f, generation(), 1).error, 0);
+    store_fixture_require(&f, LEVEL_LATE_CHANGES);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    struct fs_command write = return_first_write();
+    write.late = (struct fs_late){generation(), 1, f.slot};
+    cr_assert_eq(op_end(&f, generation(), 0).error, 0);
+    cr_assert_eq(store_reader_new(f.store, &old), 0);
+    cr_assert_eq(store_read_begin(old), 0);
+    cr_expect_eq(write_buffer_read_begin(reader, old, &combined), -EAGAIN);
+    cr_assert_eq(store_fixture_apply(&f, &write).error, 0);
+    cr_expect(has("file"), "the second change has not returned");
+    cr_assert_eq(write_buffer_drop(buffer, 1), 0);
+    cr_assert_eq(write_buffer_discard(buffer, 2), 0);
+    cr_expect_eq(write_buffer_read_begin(reader, old, &combined), -EAGAIN);
+    store_read_end(old);
+    store_reader_free(old);
+}
+
+Test(write_buffer, of_version_1_0_0_has_no_early_changes)
+{
+    return_first_write();
+    struct write_buffer_extent extent = write_buffer_extent(buffer);
+    close_buffer();
+    shorten_extent(extent, 7);
+    open_buffer();
+    extent = write_buffer_extent(buffer);
+    cr_expect(extent.last == 2 && extent.confirmed == 0 && extent.returned == 0);
 }
 
 /* ---- the owner ---- */
@@ -617,6 +704,15 @@ Test(write_buffer, of_a_previous_node_id_remembers_its_confirmed_changes)
     }
     cr_assert_eq(write_buffer_forget_former(buffer), 0);
     cr_expect_eq(open_as(3).former_node, 0);
+}
+
+Test(write_buffer, of_a_previous_node_id_counts_its_early_changes_as_confirmed)
+{
+    cr_assert_eq(make_file("a"), 0);
+    cr_assert_eq(make_file("b"), 0);
+    cr_assert_eq(write_buffer_return(buffer, 1), 0);
+    struct write_buffer_extent extent = open_as(2);
+    cr_expect(extent.former_node == 1 && extent.confirmed == 1);
 }
 
 Test(write_buffer, reinitializes_memory_with_invalid_contents)
