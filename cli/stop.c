@@ -22,8 +22,8 @@
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 
-#define STOP_MS     15000 /* the daemon exits within 10 s */
-#define HOLDER_MS   2000  /* a holder exits directly after its daemon */
+#define STOP_MS   15000 /* the daemon exits within 10 s */
+#define HOLDER_MS 2000  /* a holder exits directly after its daemon */
 
 /* Sends a request and discards the result. Returns 0, or -errno after printing an error. */
 static int request(const char *state_dir, const char *method)

@@ -5,7 +5,7 @@
 
 #include "fs/store/acl.h"
 #include "fs/apply/apply.h"
-#include "fs/apply/apply_late.h"
+#include "fs/apply/apply_overtaking.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
@@ -78,7 +78,7 @@ int apply_set_acl(struct apply *a)
     if ((c->flags & FS_ACL_AS_OWNER) && c->uid != inode.attr.uid)
         return EPERM;
     rc = c->flags & FS_ACL_DEFAULT ? set_default(a, &inode) : set_access(a, &inode);
-    apply_late_note_attributes(a, &inode);
+    apply_note_attributes(a, &inode);
     if (rc == 0)
         rc = apply_put_changed(a, &inode);
     if (rc == 0)

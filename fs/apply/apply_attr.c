@@ -2,7 +2,7 @@
 
 #include "base/cursor.h"
 #include "fs/apply/apply.h"
-#include "fs/apply/apply_late.h"
+#include "fs/apply/apply_overtaking.h"
 #include "fs/store/space.h"
 
 enum { SETATTR_KNOWN = (FS_SET_UNOPENED << 1) - 1 };
@@ -74,8 +74,8 @@ int apply_setattr(struct apply *a)
     if (set_times(a, &inode.attr))
         apply_emit_mtime(a, &inode.attr);
     if (set & FS_SET_SIZE)
-        apply_late_note_data(a, &inode);
-    apply_late_note_attributes(a, &inode);
+        apply_note_data(a, &inode);
+    apply_note_attributes(a, &inode);
     /* Also when nothing is set: chown(-1, -1) changes the ctime. */
     rc = apply_put_changed(a, &inode);
     a->outcome->attr = inode.attr;

@@ -2,57 +2,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
-
-/* ---- the changes that overtake late ones ---- */
-
-/* A host that has yielded had no changes left. */
-static bool may_others_be_late(const struct apply *a)
-{
-    const struct claims *c = a->s->claims;
-    for (const struct host_term *t = c->terms; t < c->terms + c->count; t++)
-        if (t->is_over && !t->is_yielded && t->node != a->author)
-            return true;
-    return false;
-}
-
-static bool overtakes(const struct apply *a, struct inode_change change)
-{
-    return a->c->late.generation && change.slot > a->c->late.slot && change.author != a->author;
-}
-
-static void note(const struct apply *a, const struct inode *inode, struct inode_change *change)
-{
-    if (a->s->membership.level < LEVEL_LATE_CHANGES || !inode_is_file(inode))
-        return;
-    /* A late append must not hide the other host's change from the late writes that follow it. */
-    if (overtakes(a, *change))
-        *change = (struct inode_change){.slot = a->slot};
-    else if (may_others_be_late(a))
-        *change = (struct inode_change){.slot = a->slot, .author = a->author};
-    else
-        *change = (struct inode_change){.slot = 0};
-}
-
-void apply_late_note_data(const struct apply *a, struct inode *inode)
-{
-    note(a, inode, &inode->data_change);
-}
-
-void apply_late_note_attributes(const struct apply *a, struct inode *inode)
-{
-    note(a, inode, &inode->attr_change);
-}
-
-/* A late change of attributes could give newer data an old mtime, or the setuid bit. */
-static bool is_overtaken(const struct apply *a, const struct inode *inode)
-{
-    if (a->c->op == FS_WRITE)
-        return !(a->c->flags & FS_WRITE_APPEND) && overtakes(a, inode->data_change);
-    return overtakes(a, inode->data_change) || overtakes(a, inode->attr_change);
-}
-
-/* ---- late changes ---- */
+#include "fs/apply/apply_overtaking.h"
 
 /* Returns the author's ended generation @generation if @number is its next change, or NULL. */
 static struct host_term *find_turn(const struct apply *a, uint64_t generation, uint64_t number)
@@ -93,7 +43,7 @@ int apply_late(struct apply *a, int (*perform)(struct apply *a))
         return rc;
     if (!inode_is_file(&inode)) /* only files record their changes */
         return EINVAL;
-    rc = is_overtaken(a, &inode) ? ESTALE : perform_without_capacity(a, perform);
+    rc = apply_is_overtaken(a, &inode) ? ESTALE : perform_without_capacity(a, perform);
     return rc ? rc : advance(a, t);
 }
 

@@ -6,10 +6,6 @@
  * The record of the generation continues to count its changes, so each is applied once and in
  * order.
  *
- * Other hosts may have used the file in between. A late change is *overtaken* if it would undo
- * their change, and is then refused. Inodes record the necessary changes only while another host
- * may have late changes, so most of them never grow by these fields.
- *
  * The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_LATE_H
 #define FS_APPLY_APPLY_LATE_H
@@ -21,9 +17,5 @@
  * change until an FS_SKIP. */
 int apply_late(struct apply *a, int (*perform)(struct apply *a));
 int apply_skip(struct apply *a);
-
-/* The command changes the data, or sets attributes, of @inode. The caller puts @inode. */
-void apply_late_note_data(const struct apply *a, struct inode *inode);
-void apply_late_note_attributes(const struct apply *a, struct inode *inode);
 
 #endif

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/apply/apply.h"
-#include "fs/apply/apply_late.h"
+#include "fs/apply/apply_overtaking.h"
 #include "fs/store/orphan.h"
 
 /* A host may have write-behind changes to its claimed inodes that are not in the log yet. */
@@ -98,7 +98,7 @@ int apply_put_modified(struct apply *a, struct inode *inode)
     if (a->time_ns <= inode->attr.mtime_ns)
         apply_emit_mtime(a, &inode->attr);
     inode->attr.mtime_ns = a->time_ns;
-    apply_late_note_data(a, inode);
+    apply_note_data(a, inode);
     return apply_put_changed(a, inode);
 }
 

@@ -14,23 +14,12 @@ static bool begins_core(const struct fs_command *write, int flags, pid_t thread)
            memcmp(write->data, ELFMAG, SELFMAG) == 0 && caller_dumps_core(thread);
 }
 
-struct request_stream buffered_descriptor(uint64_t ino, uint64_t handle)
-{
-    return (struct request_stream){.handle = handle, .ino = handle_is_writable(handle) ? ino : 0};
-}
-
-int buffered_error(const struct frontend *f, uint64_t ino, uint64_t handle)
-{
-    return streams_descriptor_error(f->config.streams, buffered_descriptor(ino, handle).ino,
-                                    handle);
-}
-
 struct request_stream buffered_classify(fuse_req_t fuse, const struct fs_command *command,
                                         int flags)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     pid_t thread = fuse_req_ctx(fuse)->pid;
-    const struct request_stream descriptor = buffered_descriptor(command->ino, command->through);
+    const struct request_stream descriptor = call_descriptor(command->ino, command->through);
     if (command->op != FS_WRITE)
         return descriptor;
     if (begins_core(command, flags, thread) ||
@@ -66,7 +55,7 @@ void buffered_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     if (!must_wait(f, handle)) {
-        fuse_reply_err(fuse, buffered_error(f, ino, handle));
+        fuse_reply_err(fuse, call_descriptor_error(f, ino, handle));
         return;
     }
     struct call *c = call_new(f, fuse, 0);
@@ -75,7 +64,7 @@ void buffered_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
     c->is_sync = c->is_close = true;
     c->u.read = (struct read_op){.what = "close", .ino = ino};
     c->request.complete = on_flushed;
-    c->request.stream = buffered_descriptor(ino, handle);
+    c->request.stream = call_descriptor(ino, handle);
     c->request.stream.role = STREAM_FLUSH;
     if (call_wait(c))
         f->config.backend.sync(f->config.backend.context, &c->request);

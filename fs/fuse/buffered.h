@@ -5,10 +5,6 @@
 
 #include "fs/fuse/frontend_call.h"
 
-/* Describes a request through the descriptor @handle of @ino, which may be 0. */
-struct request_stream buffered_descriptor(uint64_t ino, uint64_t handle);
-/* Returns the errno of data that the descriptor has lost, or 0. Any thread. */
-int buffered_error(const struct frontend *f, uint64_t ino, uint64_t handle);
 /* Returns the role of @command, a change through a descriptor with @flags or through a path. */
 struct request_stream buffered_classify(fuse_req_t fuse, const struct fs_command *command,
                                         int flags);

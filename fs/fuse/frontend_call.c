@@ -8,10 +8,9 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "fs/fuse/buffered.h"
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/refused_pages.h"
-#include "fs/fuse/relaxed.h"
 #include "fs/fuse/system/caller.h"
 
 enum { SIGNAL_CHECKS_MAX = 32 }; /* per tick */
@@ -71,15 +70,35 @@ void call_submit_unlock(struct call *c)
         call_submit(c);
 }
 
+struct request_stream call_descriptor(uint64_t ino, uint64_t handle)
+{
+    return (struct request_stream){.handle = handle, .ino = handle_is_writable(handle) ? ino : 0};
+}
+
+int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    return streams_descriptor_error(f->config.streams, call_descriptor(ino, handle).ino, handle);
+}
+
+uint64_t calls_last_returned(const struct frontend *f)
+{
+    return f->config.layer ? write_buffer_last_returned(f->config.layer) : 0;
+}
+
+bool calls_are_unconfirmed(const struct frontend *f, uint64_t last_returned)
+{
+    return f->config.layer && write_buffer_is_unconfirmed(f->config.layer, last_returned);
+}
+
 int call_unlock_error(const struct call *c)
 {
     const struct frontend_config *config = &c->frontend->config;
     if (!config->is_buffered && !config->is_relaxed)
         return 0;
     if ((config->is_buffered && streams_first(config->streams) <= c->u.lock.last_buffer) ||
-        relaxed_is_unconfirmed(c->frontend, c->u.lock.last_returned))
+        calls_are_unconfirmed(c->frontend, c->u.lock.last_returned))
         return EIO;
-    return c->op == FS_LOCK_LEAVE ? buffered_error(c->frontend, c->u.lock.ino, c->u.lock.as.handle)
+    return c->op == FS_LOCK_LEAVE ? call_descriptor_error(c->frontend, c->u.lock.ino, c->u.lock.as.handle)
                                   : 0;
 }
 

@@ -182,6 +182,14 @@ void call_move_locked(struct call *c, struct call **list);
 /* Hand an unlock to the node, once it has ended every change that was answered early: what a
  * process that was killed still had under way must not come after the lock that guarded it. */
 void call_submit_unlock(struct call *c);
+/* Describes a request through the descriptor @handle of @ino, which may be 0. */
+struct request_stream call_descriptor(uint64_t ino, uint64_t handle);
+/* Any thread. Returns the errno of data that the descriptor has lost, or 0. */
+int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handle);
+/* Any thread. Stands for the changes that have returned early (option `relaxed`) up to now. */
+uint64_t calls_last_returned(const struct frontend *f);
+/* Any thread. A majority lacks one of those changes, which may still be written late. */
+bool calls_are_unconfirmed(const struct frontend *f, uint64_t last_returned);
 /* The errno with which the unlock @c must end now, although it takes effect: earlier buffered
  * writes are not confirmed, or it is the close of a descriptor whose data was refused. Otherwise 0.
  */

@@ -10,7 +10,7 @@
 #include "fs/attr.h"
 #include "fs/store/records/state.h"
 
-/* A change that a late change of another host must not undo (fs/apply/apply_late.h). */
+/* A change that a late change of another host must not undo (fs/apply/apply_overtaking.h). */
 struct inode_change {
     uint64_t slot;   /* 0: none is recorded */
     uint64_t author; /* 0: several hosts */

@@ -81,8 +81,8 @@ struct claimer_queue {
     uint64_t first, last; /* first > last: the queue is empty */
     uint64_t confirmed, sent;
     uint64_t returned; /* the unconfirmed changes up to this one have returned early */
-    uint64_t hurried; /* no host delays the sync of the changes up to this one */
-    uint64_t yield;   /* the number of the FS_YIELD; 0: none was sent */
+    uint64_t hurried;  /* no host delays the sync of the changes up to this one */
+    uint64_t yield;    /* the number of the FS_YIELD; 0: none was sent */
     uint64_t bytes;
 };
 

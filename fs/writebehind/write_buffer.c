@@ -36,7 +36,7 @@ struct write_buffer {
     struct store *s;    /* the buffer's own environment */
     MDB_dbi changed, queue, head;
     struct write_buffer_extent extent;
-    _Atomic bool has_changes; /* `extent` is not empty */
+    _Atomic bool has_changes;                               /* `extent` is not empty */
     _Atomic uint64_t returned_position, confirmed_position; /* of `extent` */
     uint64_t node;
     struct overlay over; /* of the change being made */

@@ -162,8 +162,8 @@ struct host {
     struct peer peers[MEMBERS_MAX];
     struct guest guest;
     struct recovery_view recovery;
-    bool has_left;    /* this host was removed from the cluster */
-    int listen_error; /* error from listening on this host's new address, or 0 */
+    bool has_left;     /* this host was removed from the cluster */
+    int listen_error;  /* error from listening on this host's new address, or 0 */
     int address_error; /* why it does not listen at all (node/members/own_address.h), or 0 */
 
     uint64_t applied_told, checkpointed_told; /* slots last reported to the core */

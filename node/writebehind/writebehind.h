@@ -135,9 +135,9 @@ struct writebehind_view {
     uint32_t queued;      /* changes that are not applied yet */
     uint32_t unconfirmed; /* queued changes that a majority has not confirmed */
     uint64_t queued_bytes;
-    uint64_t oldest_ns;        /* when the oldest of them was made; 0: there is none */
-    uint64_t buffered_bytes;   /* of streams; a majority has not confirmed them */
-    uint32_t returned;         /* unconfirmed changes that have returned early */
+    uint64_t oldest_ns;      /* when the oldest of them was made; 0: there is none */
+    uint64_t buffered_bytes; /* of streams; a majority has not confirmed them */
+    uint32_t returned;       /* unconfirmed changes that have returned early */
     /* When the oldest of those buffers was opened, or of those changes made; 0: there is none. */
     uint64_t oldest_buffer_ns;
     /* Since the daemon started. */

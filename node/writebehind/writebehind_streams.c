@@ -40,8 +40,8 @@ struct pending_buffer {
     uint64_t generation;   /* in which its room is reserved; 0: none */
     uint64_t barrier_slot; /* the first no-op that was proposed while it existed; 0: none */
     uint64_t opened_ns;
-    uint64_t sent_ns;      /* 0: it is open */
-    bool was_limited;      /* the window was at least a quarter full when it was sent */
+    uint64_t sent_ns; /* 0: it is open */
+    bool was_limited; /* the window was at least a quarter full when it was sent */
 };
 
 struct totals {

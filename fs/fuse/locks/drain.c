@@ -6,7 +6,6 @@
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/frontend_closes.h"
-#include "fs/fuse/relaxed.h"
 #include "fs/store/read/quota_query.h"
 
 enum { OF_SERVICES = 0, FIRST_OF_QUOTA = 1 }; /* indexes of fence_state.drains */
@@ -101,7 +100,7 @@ static bool has_earlier_call(struct frontend *f, const struct drain *d)
     struct store_reader *reader = begin_read(f, d);
     pthread_mutex_lock(&f->calls.lock);
     bool has = f->calls.abandoned > 0 || streams_first(f->config.streams) <= d->last_buffer ||
-               relaxed_is_unconfirmed(f, d->last_returned);
+               calls_are_unconfirmed(f, d->last_returned);
     for (const struct call *c = f->calls.waiting; !has && c && c->since_ns <= d->written_ns;
          c = c->next)
         has = covers_call(d, reader, c);
@@ -123,7 +122,7 @@ static void advance(struct frontend *f, uint64_t index)
         d->phase = DRAIN_CALLS;
         d->written_ns = clock_now_ns();
         d->last_buffer = streams_last(f->config.streams);
-        d->last_returned = relaxed_last_returned(f);
+        d->last_returned = calls_last_returned(f);
     }
     if (d->phase == DRAIN_CALLS && !has_earlier_call(f, d))
         d->phase = DRAIN_ENDED;

@@ -33,7 +33,8 @@ bool fencing_has_releases(struct frontend *f);
 uint64_t fencing_freed_epoch(struct frontend *f);
 /* Returns the epoch to which a change under a lock of @lock_epoch must be bound, or 0. */
 uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch);
-/* Records the caller's service and the scope of its fence in the lock request @c. Worker threads. */
+/* Records the caller's service and the scope of its fence in the lock request @c. Worker threads.
+ */
 void fencing_name_owner(struct call *c);
 /* Returns the service of a change by @thread through @handle, which may be 0. Worker threads. */
 uint16_t fencing_service_of(const struct frontend *f, pid_t thread, uint64_t handle);

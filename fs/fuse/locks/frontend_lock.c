@@ -25,7 +25,6 @@
 #include "fs/fuse/locks/lock_yield.h"
 #include "fs/fuse/locks/lost_databases.h"
 #include "fs/fuse/locks/refused_handles.h"
-#include "fs/fuse/relaxed.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/sqlite/locks.h"
 #include "fs/fuse/sqlite/turns.h"
@@ -394,7 +393,7 @@ static void encode_unlock(struct call *c, enum fs_op op, uint64_t ino, const str
     c->op = op;
     c->is_certain = true;
     c->u.lock.last_buffer = streams_last(c->frontend->config.streams);
-    c->u.lock.last_returned = relaxed_last_returned(c->frontend);
+    c->u.lock.last_returned = calls_last_returned(c->frontend);
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
     c->request.complete = unlock_complete;

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/fuse/locks/database_guard.h"
-#include "fs/fuse/relaxed.h"
+#include "fs/fuse/ops/relaxed.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 
-#include "fs/fuse/buffered.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/locks/exclusive.h"
 #include "fs/fuse/sqlite/frames.h"
@@ -33,7 +32,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
     c->u.read = (struct read_op){.what = "fsync", .ino = ino};
     c->request.complete = sync_complete;
     c->request.synced_ino = ino;
-    c->request.stream = buffered_descriptor(ino, file->fh);
+    c->request.stream = call_descriptor(ino, file->fh);
     if (call_wait(c) && !sqlite_frames_delay(c))
         f->config.backend.sync(f->config.backend.context, &c->request);
 }

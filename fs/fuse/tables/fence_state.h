@@ -24,7 +24,7 @@ struct refused_handles {
     struct refused_handle {
         uint64_t handle;
         uint16_t service;
-    } *list;
+    } * list;
 };
 
 /* The end of the fences whose locks are released. Only the loop thread changes it. */
@@ -41,8 +41,8 @@ struct drain {
     _Atomic uint32_t steps; /* unfinished steps of DRAIN_WRITEBACK */
     uint64_t dir;           /* of the quota; 0 for the end of fences */
     uint64_t began_ns;
-    uint64_t written_ns; /* the calls that began before this time must end first */
-    uint64_t last_buffer; /* and the buffers of streams up to this one */
+    uint64_t written_ns;    /* the calls that began before this time must end first */
+    uint64_t last_buffer;   /* and the buffers of streams up to this one */
     uint64_t last_returned; /* and these early changes */
 };
 

@@ -1,4 +1,4 @@
-#include "fs/fuse/relaxed.h"
+#include "fs/fuse/ops/relaxed.h"
 
 #include <sys/stat.h>
 
@@ -9,7 +9,7 @@
 #include "fs/fuse/sqlite/format.h"
 #include "fs/store/read/lock_query.h"
 
-bool relaxed_is_active(const struct frontend *f)
+static bool is_active(const struct frontend *f)
 {
     return f->config.is_relaxed && store_level(f->config.store) >= LEVEL_LATE_CHANGES;
 }
@@ -30,7 +30,7 @@ void relaxed_classify(fuse_req_t fuse, const struct fs_command *command,
                       struct request_stream *stream)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (!relaxed_is_active(f) || stream->role == STREAM_CORE_WRITE)
+    if (!is_active(f) || stream->role == STREAM_CORE_WRITE)
         return;
     stream->role = STREAM_NONE; /* a late buffer could overwrite the data of another host */
     if (worker_self()->asked.is_repeat || !may_be_early(f, command))
@@ -52,16 +52,6 @@ void relaxed_note_name(struct frontend *f, const struct fs_command *command)
         if (ino)
             database_guard_on_entry(f, command->new_parent, command->new_name, ino);
     }
-}
-
-uint64_t relaxed_last_returned(const struct frontend *f)
-{
-    return f->config.layer ? write_buffer_last_returned(f->config.layer) : 0;
-}
-
-bool relaxed_is_unconfirmed(const struct frontend *f, uint64_t last_returned)
-{
-    return f->config.layer && write_buffer_is_unconfirmed(f->config.layer, last_returned);
 }
 
 /* ---- refused changes ---- */
