@@ -69,6 +69,7 @@ struct worker {
     struct locking_thread {
         uint64_t handle;
         pid_t thread;
+        uint64_t since_ns;
         struct service service;
     } locking_threads[7];
 };

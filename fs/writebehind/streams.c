@@ -338,6 +338,21 @@ int streams_file_error(struct streams *s, uint64_t ino)
     return 0;
 }
 
+int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle)
+{
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->ino != ino || !has_file_error(t))
+            continue;
+        if (t->handle == LATE_HANDLE && t->told_handle == 0)
+            t->told_handle = handle;
+        if (t->handle != LATE_HANDLE || t->told_handle == handle)
+            return t->error;
+    }
+    return 0;
+}
+
 void streams_fail_core(struct streams *s, uint64_t handle)
 {
     LOCK_UNTIL_RETURN(s);
@@ -356,6 +371,8 @@ bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, 
     t = t ? t : add(s, LATE_HANDLE, ino, false);
     if (!t)
         return false;
+    t->lacks_write &= has_file_error(t);
+    t->told_handle = 0;
     t->last_handle = last_handle;
     t->is_closed = last_handle == 0;
     t->refused_slot = slot;
@@ -363,6 +380,21 @@ bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, 
     t->is_acknowledged = false;
     update_flags(s);
     return true;
+}
+
+void streams_on_late_write_refused(struct streams *s, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct stream *t = find_late(s, ino);
+    if (t)
+        t->lacks_write = true;
+}
+
+int streams_late_write_error(struct streams *s, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(s);
+    const struct stream *t = find_late(s, ino);
+    return t && t->lacks_write && has_file_error(t) ? t->error : 0;
 }
 
 void streams_on_file_closed(struct streams *s, uint64_t ino)

@@ -29,7 +29,10 @@ struct stream {
     uint64_t last; /* the number of its latest buffer */
     /* The latest write, which the kernel may resend, and the end of the data before it. FUSE
      * numbers requests evenly; `call` is odd while the data is being added. */
-    _Atomic uint64_t call;
+    union {
+        _Atomic uint64_t call;
+        uint64_t told_handle; /* in the entry of a late change: see streams_fsync_error() */
+    };
     union {
         uint64_t previous_end;
         uint64_t last_handle; /* in the entry of a late change: the descriptors up to it fail */
@@ -38,6 +41,7 @@ struct stream {
     uint64_t refused_slot;
     bool is_core, is_closed;
     bool is_acknowledged; /* the error applies only to this descriptor, and no longer to its file */
+    bool lacks_write;     /* in the entry of a late change: not only attributes were refused */
 };
 
 struct stream_buffer {
@@ -103,12 +107,19 @@ int streams_handle_error(struct streams *s, uint64_t handle);
 /* The same, but also for a late change of @ino. @ino is 0 unless @handle is open for writing. */
 int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle);
 int streams_file_error(struct streams *s, uint64_t ino);
+/* The same for an fsync through @handle. A late change fails only the first descriptor that asks,
+ * as a failed writeback does on Linux, so that a database can be started again after a failover. */
+int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle);
 /* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
 void streams_fail_core(struct streams *s, uint64_t handle);
 /* A late change of @ino was refused in @slot. The descriptors of the file up to the handle number
  * @last_handle fail from now on. Returns false if the table is full. */
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
                          uint64_t slot);
+/* That change was a write. */
+void streams_on_late_write_refused(struct streams *s, uint64_t ino);
+/* Returns the error of @ino if a late write was refused, and otherwise 0. */
+int streams_late_write_error(struct streams *s, uint64_t ino);
 /* No descriptor of @ino is open for writing any more. */
 void streams_on_file_closed(struct streams *s, uint64_t ino);
 /* @handle is closed; 0: all are. */

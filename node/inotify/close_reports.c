@@ -8,10 +8,9 @@
 #include "base/level.h"
 #include "fs/fuse/inotify/file_use.h"
 #include "fs/store/read/writers.h"
+#include "node/writebehind/writebehind.h"
 
 #define PAUSE_NS (100 * NS_PER_MS) /* between two commands, so that many closes share a slot */
-
-enum { RECORDS_MAX = 512 }; /* that one tick examines */
 
 struct report {
     const struct host *host;
@@ -61,7 +60,7 @@ static uint64_t collect(struct report *p, uint64_t ino)
     struct node_set writers;
     uint64_t known = f ? file_use_known_slot(f) : UINT64_MAX;
     p->slot = MIN(store_read_slot(p->reader), known);
-    for (int i = 0; i < RECORDS_MAX; i++) {
+    for (int i = 0; i < CLOSE_RECORDS_MAX; i++) {
         ino++;
         if (writers_seek(p->reader->s, p->reader->txn, &ino, &writers) < 0)
             return 0;
@@ -101,12 +100,16 @@ static void on_complete(struct request *request, int error, const struct fs_outc
     atomic_store(&container_of(request, struct close_reports, request)->is_in_flight, false);
 }
 
-static void submit(struct close_reports *r, struct host *h, const struct fs_command *command)
+/* FS_CLOSE does not pass through the write buffer, and so could overtake a late write. */
+static void submit(struct close_reports *r, struct host *h)
 {
+    if (write_buffer_is_unconfirmed(writebehind_buffer(h->writebehind), r->last_returned))
+        return;
+    r->has_command = false;
     r->submitted_ns = clock_now_ns();
     r->applied = 0; /* the next pass finds whatever remains */
     r->request = (struct request){.complete = on_complete};
-    if (request_encode(&r->request, command) < 0)
+    if (request_encode(&r->request, &r->command) < 0)
         return;
     atomic_store(&r->is_in_flight, true);
     clients_submit(&h->clients, &r->request);
@@ -120,13 +123,11 @@ static bool may_report(const struct host *h)
            membership_seat(&h->membership, h->config.node_id) < MEMBERS_MAX;
 }
 
-void close_reports_tick(struct close_reports *r, struct host *h, bool wants_events)
+static void prepare(struct close_reports *r, struct host *h, bool wants_events)
 {
-    uint8_t inos[RECORDS_MAX * sizeof(uint64_t)];
-    struct report p = {.host = h, .inos = writer_of(inos, sizeof inos)};
+    struct report p = {.host = h, .inos = writer_of(r->inos, sizeof r->inos)};
     struct node_set audience;
-    if (!may_report(h) || atomic_load(&r->is_in_flight) || !is_due(r, h, clock_now_ns()) ||
-        store_look(h->store, &p.reader) < 0)
+    if (!is_due(r, h, clock_now_ns()) || store_look(h->store, &p.reader) < 0)
         return;
     uint64_t version = r->version;
     int rc = writers_read(p.reader, WRITERS_AUDIENCE, &audience);
@@ -143,11 +144,22 @@ void close_reports_tick(struct close_reports *r, struct host *h, bool wants_even
         driver_end_batch(h->driver);
     bool is_listed = node_set_has(&audience, h->config.node_id);
     r->is_in_audience = is_listed && wants_events;
-    if (p.inos.size > 0 || is_listed != wants_events || has_removed_member(h, &audience))
-        submit(r, h,
-               &(struct fs_command){.op = FS_CLOSE,
-                                    .flags = wants_events ? FS_CLOSE_WANTED : 0,
-                                    .slot = p.slot,
-                                    .inos = inos,
-                                    .ino_count = (uint32_t)(p.inos.size / sizeof(uint64_t))});
+    r->has_command =
+        p.inos.size > 0 || is_listed != wants_events || has_removed_member(h, &audience);
+    r->command = (struct fs_command){.op = FS_CLOSE,
+                                     .flags = wants_events ? FS_CLOSE_WANTED : 0,
+                                     .slot = p.slot,
+                                     .inos = r->inos,
+                                     .ino_count = (uint32_t)(p.inos.size / sizeof(uint64_t))};
+    r->last_returned = write_buffer_last_returned(writebehind_buffer(h->writebehind));
+}
+
+void close_reports_tick(struct close_reports *r, struct host *h, bool wants_events)
+{
+    if (!may_report(h) || atomic_load(&r->is_in_flight))
+        return;
+    if (!r->has_command)
+        prepare(r, h, wants_events);
+    if (r->has_command)
+        submit(r, h);
 }

@@ -8,6 +8,8 @@
 
 #include "node/host/host.h"
 
+enum { CLOSE_RECORDS_MAX = 512 }; /* that one tick examines */
+
 /* All zeros is the initial state. */
 struct close_reports {
     bool is_in_audience; /* the store has recorded that this host wants close events */
@@ -16,6 +18,12 @@ struct close_reports {
     uint64_t submitted_ns, released_ns; /* of the last command, and the last change of `version` */
     uint64_t last_ino;         /* where the current pass over the records continues; 0: none */
     uint64_t applied, version; /* of the store and the mount, when the last pass began */
+    /* The next command. It follows the changes that had returned early when its files were closed.
+     */
+    bool has_command;
+    struct fs_command command;
+    uint8_t inos[CLOSE_RECORDS_MAX * sizeof(uint64_t)];
+    uint64_t last_returned;
     atomic_bool is_in_flight;
     struct request request;
 };

@@ -9,7 +9,8 @@
  * this concerns only the claim generations that began before the latest election. They are
  * recalled, as by a read of their files. This happens at most once per election.
  *
- * A buffered write returns before it has a slot, so the claimers are asked (buffer_inquiry.h). */
+ * A buffered write returns before it has a slot, so the claimers are asked (buffer_inquiry.h).
+ * So is a host whose generation was ended by force, because it may have late changes. */
 #ifndef NODE_WRITEBEHIND_RETURNED_H
 #define NODE_WRITEBEHIND_RETURNED_H
 

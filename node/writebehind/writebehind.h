@@ -75,9 +75,11 @@ void writebehind_inherit_streams(struct writebehind *w, bool has_mount);
  * only after the earlier buffers and early changes have their slots, so a snapshot that follows it
  * has their data. */
 uint64_t writebehind_ack_limit(struct writebehind *w);
-/* A buffer could not use write-behind, or a change is late, so a later command of this host may
+/* A buffer could not use write-behind, so a later command of this host may
  * overtake it. */
 bool writebehind_has_late_buffers(struct writebehind *w);
+/* The same for changes that have returned early, and are being written late. */
+bool writebehind_has_late_changes(struct writebehind *w);
 
 /* ---- reads; any thread ---- */
 

@@ -37,6 +37,7 @@ struct writebehind_early {
     /* A no-op in `barrier_slot` waits until the changes up to `barrier` are confirmed. */
     struct barrier_position barrier;
     uint64_t barrier_slot;
+    uint64_t logged_generation, logged_ino; /* of the last refusal; refusals never overlap */
     bool is_batching;       /* the change that is being submitted can wait for later ones */
     bool is_late_in_flight; /* a late change, or a step of its refusal */
 };

@@ -18,6 +18,7 @@
 struct late_change {
     struct writebehind *writebehind;
     uint64_t generation, number, ino;
+    bool is_write;
 };
 
 struct late_command {
@@ -97,11 +98,22 @@ static void lose(struct writebehind *w)
     pthread_mutex_unlock(&w->lock);
 }
 
+/* The error of a deleted file is not kept, so it cannot show that the file was reported. */
+static bool is_new_refusal(struct late_change change)
+{
+    struct writebehind *w = change.writebehind;
+    bool is_repeated =
+        w->early.logged_generation == change.generation && w->early.logged_ino == change.ino;
+    w->early.logged_generation = change.generation;
+    w->early.logged_ino = change.ino;
+    return !is_repeated && !streams_file_error(w->streams.table, change.ino);
+}
+
 static bool record_refusal(struct late_change change, int error, uint64_t slot)
 {
     struct writebehind *w = change.writebehind;
     const struct writebehind_edges *edges = &w->edges;
-    if (!streams_file_error(w->streams.table, change.ino))
+    if (is_new_refusal(change))
         log_event(LOG_ERROR,
                   "event=write_refused ino=%" PRIu64 " error=\"%s\" what_to_do=\"the file lacks "
                   "this host's last changes from before an outage; check it, or write it again\"",
@@ -110,6 +122,8 @@ static bool record_refusal(struct late_change change, int error, uint64_t slot)
     if (!streams_refuse_late(w->streams.table, change.ino, last_handle, error,
                              slot ? slot : store_applied(edges->store)))
         return false;
+    if (change.is_write)
+        streams_on_late_write_refused(w->streams.table, change.ino);
     writebehind_acknowledge_deleted(w, change.ino);
     return true;
 }
@@ -123,7 +137,8 @@ static void refuse(struct late_change change, int error, uint64_t slot)
     const struct fs_command break_locks = {.op = FS_LOCK_BREAK, .ino = change.ino, .node = w->node};
     if (!record_refusal(change, error, slot))
         lose(w);
-    else if (w->edges.is_database && w->edges.is_database(w->edges.context, change.ino))
+    else if (change.is_write && w->edges.is_database &&
+             w->edges.is_database(w->edges.context, change.ino))
         submit(change, &break_locks, on_locks_broken);
     else
         skip(change);
@@ -151,7 +166,7 @@ static void on_written(struct request *r, int error, const struct fs_outcome *ou
 /* Sets @change to the first change of the queue. Returns its request, or NULL with *@error.
  *
  * The session of an ended mount has lost the locks that may have guarded its changes, without a
- * fence. And no change of a file follows a refused one, which could leave a hole. */
+ * fence. And no change of a file follows a refused write, which could leave a hole. */
 static struct request *prepare(struct writebehind *w, struct late_change *change, int *error)
 {
     const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
@@ -160,8 +175,9 @@ static struct request *prepare(struct writebehind *w, struct late_change *change
     uint64_t time_ns;
     int rc = writebehind_read_change(w, q->first, &time_ns, &c);
     ASSERT(rc == 0 && c.has_service && fs_command_can_be_late(&c));
-    *change = (struct late_change){w, q->generation, q->first, c.ino};
-    *error = q->first <= extent.abandoned ? ENOTCONN : streams_file_error(w->streams.table, c.ino);
+    *change = (struct late_change){w, q->generation, q->first, c.ino, c.op == FS_WRITE};
+    *error =
+        q->first <= extent.abandoned ? ENOTCONN : streams_late_write_error(w->streams.table, c.ino);
     c.late = (struct fs_late){q->generation, q->first, extent.open_slot};
     return *error ? NULL : new_command(*change, &c, on_written);
 }
@@ -183,4 +199,10 @@ void writebehind_write_late(struct writebehind *w)
         clients_submit(w->edges.clients, r);
     else if (error)
         refuse(change, error, 0);
+}
+
+bool writebehind_has_late_changes(struct writebehind *w)
+{
+    LOCK_UNTIL_RETURN(w);
+    return claimer_has_late(&w->claimer);
 }

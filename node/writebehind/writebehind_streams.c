@@ -350,8 +350,8 @@ static uint64_t published_by(struct store *store, const struct request *r)
     struct fs_command c;
     struct store_reader *reader;
     struct fs_attr attr;
-    if (!r->bytes || fs_command_decode(r->bytes, r->size, &c) < 0)
-        return r->synced_ino;
+    if (fs_command_decode(r->bytes, r->size, &c) < 0)
+        return 0;
     if (c.op != FS_RENAME || store_look(store, &reader) < 0)
         return c.op == FS_LINK ? c.ino : 0;
     int rc = store_lookup(reader, c.parent, c.name, c.name_size, &attr);
@@ -366,7 +366,8 @@ bool writebehind_fails(struct writebehind *w, struct request *r)
         return false;
     int error = streams_descriptor_error(table, r->stream.ino, r->stream.handle);
     if (error == 0)
-        error = streams_file_error(table, published_by(w->edges.store, r));
+        error = r->bytes ? streams_file_error(table, published_by(w->edges.store, r))
+                         : streams_fsync_error(table, r->synced_ino, r->stream.handle);
     r->passing.outcome = (struct fs_outcome){.error = error};
     return error != 0;
 }
@@ -455,7 +456,7 @@ bool writebehind_has_late_buffers(struct writebehind *w)
     for (const struct pending_buffer *p = w->streams.pending; p; p = p->next)
         if (is_late(p))
             return true;
-    return claimer_has_late(&w->claimer);
+    return false;
 }
 
 void writebehind_view_buffers(const struct writebehind *w, struct writebehind_view *view)

@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/level.h"
 #include "base/lock_order.h"
 #include "fs/fuse/locks/database_guard.h"
@@ -16,6 +17,8 @@
 
 /* A held call can block the writeback that the end of its fence waits for. */
 #define HOLD_NS_MAX (5 * NS_PER_S)
+/* A thread can move to another service. Its early writes must then name the new one. */
+#define SERVICE_KNOWN_NS (100 * NS_PER_MS)
 
 /* ---- services ---- */
 
@@ -24,8 +27,10 @@ static const struct service *service_of_user(const struct frontend *f, pid_t thr
 {
     struct worker *w = worker_self();
     struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
-    if (known->handle != handle || known->thread != thread)
-        *known = (struct locking_thread){handle, thread,
+    uint64_t now_ns = clock_now_ns();
+    if (known->handle != handle || known->thread != thread ||
+        (f->config.is_relaxed && now_ns >= known->since_ns + SERVICE_KNOWN_NS))
+        *known = (struct locking_thread){handle, thread, now_ns,
                                          service_of_thread(thread, f->config.service_rules)};
     return &known->service;
 }
