@@ -599,6 +599,243 @@ Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
     cr_expect_eq(s->passed, 0);
 }
 
+/* ---- early changes ---- */
+
+static void use_relaxed(void)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    sim_is_relaxed = true;
+}
+
+static void setup_relaxed(void)
+{
+    use_relaxed();
+    setup();
+}
+
+TestSuite(early, .init = setup_relaxed);
+
+static struct sim_call *early_change(enum sim_kind kind)
+{
+    struct sim_call *c = call(kind);
+    cr_assert(c->ended && c->error == 0 && c->slot == 0);
+    return c;
+}
+
+/* The other host ends the generation before any sent command is proposed, and makes a change. */
+static void overtake(enum sim_kind kind)
+{
+    sim_propose_end();
+    sim_call_other(kind, 0);
+    apply_proposed();
+}
+
+static int file_error(void)
+{
+    return streams_file_error(writebehind_streams(sim.writebehind), sim.files[0]);
+}
+
+Test(early, a_change_returns_at_once_and_a_read_shows_it)
+{
+    early_change(SIM_APPEND);
+    early_change(SIM_OVERWRITE);
+    early_change(SIM_TOUCH);
+    struct sim_call *read = call(SIM_READ);
+    cr_expect(read->ended && sim.seen.early_reads == 3);
+    finish_with(read);
+}
+
+Test(early, a_change_waits_behind_one_that_cannot_be_early)
+{
+    struct sim_call *rename = call(SIM_RENAME), *c = call(SIM_APPEND);
+    cr_expect(!rename->ended && !c->ended);
+    sim_propose(0, false);
+    sim_pass(sim.proposed);
+    sim_view(sim.proposed);
+    cr_expect(rename->ended && c->ended && c->slot == 0);
+    finish_with(c);
+}
+
+static void stays_unreturned_after(void (*event)(void))
+{
+    call(SIM_LINK);
+    struct sim_call *c = call(SIM_APPEND);
+    sim_propose(0, false);
+    event();
+    sim_pass(sim.proposed);
+    sim_view(sim.proposed);
+    cr_expect_not(c->ended);
+    finish_with(c);
+}
+
+static void lose_lease(void)
+{
+    sim_set_lease(false);
+}
+
+static void propose_recall(void)
+{
+    sim_propose_other(&(struct fs_command){
+        .op = FS_WANT, .term = sim_generation()->number, .parent = sim.dirs[0]});
+}
+
+Test(early, a_change_waits_without_a_lease)
+{
+    stays_unreturned_after(lose_lease);
+}
+
+Test(early, a_change_waits_during_a_recall)
+{
+    stays_unreturned_after(propose_recall);
+}
+
+Test(early, a_change_waits_while_an_end_is_proposed)
+{
+    stays_unreturned_after(sim_propose_end);
+}
+
+Test(early, a_no_op_is_acknowledged_only_when_the_earlier_changes_are_confirmed)
+{
+    early_change(SIM_APPEND);
+    sim_propose_other(&(struct fs_command){.op = FS_FORGET});
+    cr_expect_eq(writebehind_ack_limit(sim.writebehind), sim.proposed - 1);
+    pass_all();
+    struct sim_call *later = early_change(SIM_APPEND);
+    cr_expect_eq(writebehind_ack_limit(sim.writebehind), UINT64_MAX);
+    finish_with(later);
+}
+
+Test(early, all_calls_wait_for_the_late_changes)
+{
+    struct sim_call *append = early_change(SIM_APPEND), *write = early_change(SIM_OVERWRITE);
+    struct sim_call *rename = call(SIM_RENAME);
+    overtake(SIM_TOUCH);
+    struct sim_call *read = call(SIM_READ), *fsync = call(SIM_FSYNC), *later = call(SIM_APPEND);
+    cr_expect(!rename->ended && !read->ended && !fsync->ended && !later->ended);
+    cr_expect(writebehind_has_late_buffers(sim.writebehind));
+    finish_with(rename);
+    cr_expect(append->is_late && write->is_late && sim.seen.late == 2);
+    cr_expect(!read->error && !fsync->error && !later->error);
+}
+
+Test(early, a_late_append_follows_that_of_another_host)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    overtake(SIM_APPEND);
+    finish_with(call(SIM_FSYNC));
+    cr_expect(c->is_late && sim.seen.moved_appends == 1);
+}
+
+Test(early, a_late_change_recalls_the_claim_of_another_host)
+{
+    struct sim_call *c = early_change(SIM_OVERWRITE);
+    sim_propose_end();
+    sim_propose_other_claim(0);
+    sim_settle();
+    cr_expect(c->slot == 0 && sim.seen.recalls_by_late == 1);
+    sim_propose_other_yield();
+    finish_with(call(SIM_FSYNC));
+    cr_expect(c->is_late && !c->is_skipped);
+}
+
+Test(early, a_refusal_skips_the_later_changes_and_fails_the_waiting_calls)
+{
+    struct sim_call *write = early_change(SIM_OVERWRITE), *append = early_change(SIM_APPEND);
+    struct sim_call *rename = call(SIM_RENAME), *fsync = call(SIM_FSYNC);
+    struct sim_call *durable = call(SIM_DURABLE);
+    overtake(SIM_APPEND);
+    sim_settle();
+    cr_expect(write->is_skipped && append->is_skipped);
+    cr_expect(rename->error == ESTALE && fsync->error == ESTALE && durable->error == ESTALE);
+    sim_restart(SIM_KILL);
+    cr_expect_eq(call(SIM_APPEND)->error, ESTALE);
+    sim_early_reopen(0, true);
+    finish_with(call(SIM_RENAME));
+}
+
+Test(early, a_fence_refuses_a_late_change)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    sim_propose_other(
+        &(struct fs_command){.op = FS_FENCE, .node = SIM_HOST, .name = "n01", .name_size = 3});
+    sim_propose_other(
+        &(struct fs_command){.op = FS_UNFENCE, .node = SIM_HOST, .name = "n01", .name_size = 3});
+    sim_settle();
+    cr_expect(c->is_skipped && file_error() == EIO);
+    sim_finish();
+}
+
+Test(early, a_late_change_is_applied_once_whichever_daemon_has_sent_it)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    overtake(SIM_TOUCH);
+    for (int i = 0; i < 3; i++) {
+        sim_loop();
+        pass_all();
+        sim_restart(SIM_KILL);
+        sim_resend();
+    }
+    finish_with(call(SIM_FSYNC));
+    cr_expect(c->is_late && !c->is_skipped);
+}
+
+Test(early, a_resent_call_does_not_repeat_its_late_change)
+{
+    sim.kill_in = 5; /* after the commits of the change and of the mark, before the reply */
+    struct sim_call *c = call(SIM_APPEND);
+    cr_assert(sim.is_dead && !c->ended);
+    sim_restart(SIM_KILL);
+    overtake(SIM_APPEND);
+    finish_with(c);
+    cr_expect_eq(sim.seen.resent_late, 1);
+}
+
+Test(early, the_changes_of_a_mount_that_has_ended_are_reported_and_not_written)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    sim_restart(SIM_STOP);
+    overtake(SIM_TOUCH);
+    sim_settle();
+    cr_expect(c->is_skipped && file_error() == ENOTCONN);
+    sim_early_reopen(0, false);
+    claim();
+    struct sim_call *later = call(SIM_APPEND);
+    cr_expect_not(later->ended, "the file has an error");
+    finish_with(later);
+}
+
+Test(early, no_change_is_written_late_behind_a_lost_one)
+{
+    call(SIM_LINK);
+    pass_all();
+    struct sim_call *c = early_change(SIM_APPEND);
+    lose_passed_slots();
+    sim_finish();
+    cr_expect(c->is_lost && c->slot == 0);
+}
+
+Test(early, a_host_that_rejoins_records_the_loss_of_its_early_changes)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    sim.sent_count = 0;
+    sim.drops_early = true;
+    sim_restart(SIM_REJOIN);
+    sim_finish();
+    cr_expect(c->is_lost && sim.seen.losses == 1);
+}
+
+Test(early, a_refusal_that_cannot_be_recorded_stops_the_mount)
+{
+    struct streams *streams = writebehind_streams(sim.writebehind);
+    for (uint64_t i = 0; i < STREAM_ENTRIES_MAX; i++)
+        cr_assert(streams_refuse_late(streams, UINT32_MAX + i, 0, EIO, 1));
+    struct sim_call *c = early_change(SIM_OVERWRITE), *fsync = call(SIM_FSYNC);
+    sim.drops_early = true;
+    overtake(SIM_OVERWRITE);
+    sim_finish();
+    cr_expect(c->is_lost && fsync->error == EIO);
+}
+
 /* ---- random histories ---- */
 
 enum { STEPS = 4000, HISTORIES = 4, CALLERS = 6 };
@@ -607,6 +844,8 @@ static struct prng prng;
 static struct {
     uint64_t slots_at_current_level, rises;
     uint64_t early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
+    uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
+    uint64_t overtaken, abandoned, skipped_behind, failed_calls;
 } reached;
 
 static uint32_t below(uint64_t limit)
@@ -870,4 +1109,135 @@ Test(random, a_light_member_loses_nothing)
 Test(random, histories_with_forgotten_slots_record_every_loss)
 {
     run_all(true);
+}
+
+/* ---- random histories with early changes ---- */
+
+static enum sim_kind any_early_kind(void)
+{
+    return chance(2) ? SIM_APPEND : chance(2) ? SIM_OVERWRITE : SIM_TOUCH;
+}
+
+static void step_relaxed_callers(void)
+{
+    static const enum sim_kind waiting[] = {SIM_LINK, SIM_RENAME, SIM_FSYNC, SIM_DURABLE};
+    if (sim_open_calls() < CALLERS && !chance(3)) {
+        enum sim_kind kind = chance(4) ? SIM_READ : any_early_kind();
+        sim_call(chance(12) ? waiting[below(ARRAY_COUNT(waiting))] : kind, chance(3));
+    }
+    if (chance(2))
+        sim_resend();
+    if (chance(50) && sim.call_count > CALLERS)
+        sim_cancel(&sim.calls[sim.call_count - below(CALLERS)]);
+    if (chance(10))
+        sim_remount();
+    if (chance(4) && !sim.is_dead)
+        sim_early_reopen(chance(2), chance(2));
+}
+
+/* The other host mostly acts while it has no answer from this one. */
+static void step_relaxed_other_host(bool is_cut)
+{
+    if (chance(is_cut ? 4 : 200))
+        sim_propose_end();
+    if (chance(is_cut ? 40 : 400))
+        sim_propose_expiry();
+    if (chance(is_cut && !sim_generation() ? 6 : 400))
+        sim_call_other(any_early_kind(), chance(2));
+    if (is_cut && !sim_generation() && chance(20))
+        sim_propose_other_claim(chance(2));
+    if (!is_cut && chance(8))
+        sim_propose_other_yield();
+}
+
+/* During a cut, no command of the host is proposed. */
+static void step_cut(void)
+{
+    sim_pass(sim.proposed);
+    if (chance(2))
+        sim_decide(sim.proposed);
+    if (chance(10))
+        sim_set_lease(false);
+}
+
+static void count_early_situations(void)
+{
+    count_situations();
+    reached.early_returns += sim.seen.early_returns;
+    reached.early_reads += sim.seen.early_reads;
+    reached.late += sim.seen.late;
+    reached.moved_appends += sim.seen.moved_appends;
+    reached.resent_late += sim.seen.resent_late;
+    reached.recalls_by_late += sim.seen.recalls_by_late;
+    reached.overtaken += sim.seen.overtaken;
+    reached.abandoned += sim.seen.abandoned;
+    reached.skipped_behind += sim.seen.skipped_behind;
+    reached.failed_calls += sim.seen.failed_calls;
+}
+
+static bool has_early_changes(void)
+{
+    struct writebehind_view view;
+    writebehind_view(sim.writebehind, &view);
+    return view.returned > 0 && sim_generation();
+}
+
+/* Restarts are more frequent while changes are late. */
+static void step_relaxed_faults(void)
+{
+    if (sim.is_dead || !writebehind_has_late_buffers(sim.writebehind))
+        step_faults();
+    else if (chance(150))
+        restart(chance(3) ? SIM_STOP : SIM_KILL);
+    else if (chance(100))
+        sim.kill_in = 1 + below(4);
+}
+
+/* Of four histories, one forgets slots, one claims files, and one has a light member. */
+static void run_relaxed(uint64_t index)
+{
+    uint32_t cut_steps = 0;
+    sim_claims_files = index % 4 == 2;
+    begin_history(index, index % 4 == 3 ? STORE_LIGHT : 0);
+    for (int i = 0; i < STEPS; i++) {
+        if (cut_steps == 0 && chance(3) && has_early_changes())
+            cut_steps = 1 + below(16);
+        if (cut_steps > 0 && sim_generation() && !sim.kill_in && chance(40))
+            sim.kill_in = 1 + below(5); /* one of these lies between the mark and the reply */
+        step_relaxed_callers();
+        step_relaxed_other_host(cut_steps > 0);
+        if (!sim.is_dead)
+            step_daemon();
+        if (cut_steps > 0)
+            step_cut();
+        else
+            step_cluster(i, index % 4 == 1);
+        cut_steps -= cut_steps > 0;
+        step_relaxed_faults();
+    }
+    sim_pass(sim.proposed);
+    sim_propose_other_yield();
+    sim_finish();
+    count_early_situations();
+}
+
+Test(random, early_changes_are_applied_once_and_in_order_or_are_refused)
+{
+    use_relaxed();
+    for (uint64_t i = 0; i < 4 * count_histories(); i++)
+        run_relaxed(i);
+    if (count_histories() < HISTORIES)
+        return;
+    EXPECT_REACHED(slots_at_current_level, 1000);
+    EXPECT_REACHED(early_returns, 500);
+    EXPECT_REACHED(early_reads, 100);
+    EXPECT_REACHED(late, 200);
+    EXPECT_REACHED(moved_appends, 15);
+    EXPECT_REACHED(resent_late, 2);
+    EXPECT_REACHED(recalls_by_late, 5);
+    EXPECT_REACHED(overtaken, 30);
+    EXPECT_REACHED(abandoned, 3);
+    EXPECT_REACHED(skipped_behind, 15);
+    EXPECT_REACHED(failed_calls, 150);
+    cr_expect(reached_all());
 }

@@ -12,10 +12,13 @@
  *   - A loss is recorded exactly if sim_forget() took a confirmed change away; all calls then fail.
  *   - The data of a stream is applied once and in order, and no later call or yield overtakes it.
  *
+ * With the mount option `relaxed`, writebehind_sim_early.c has the exceptions and further checks.
+ *
  * A failed check aborts the program. Link with --wrap=clock_now_ns,--wrap=mdb_txn_commit. */
 #ifndef SUPPORT_WRITEBEHIND_SIM_H
 #define SUPPORT_WRITEBEHIND_SIM_H
 
+#include "fs/writebehind/claimer.h"
 #include "node/writebehind/writebehind.h"
 #include "tests/support/store_ops.h"
 
@@ -30,10 +33,13 @@ enum {
 };
 
 enum sim_kind {
-    SIM_APPEND,  /* the call's ID to the file */
-    SIM_DURABLE, /* the same with O_SYNC */
-    SIM_LINK,    /* a symbolic link to the call's ID, under a name that other calls use too */
-    SIM_READ,    /* the size of the file and its last ID */
+    SIM_APPEND,    /* the call's ID to the file */
+    SIM_DURABLE,   /* the same with O_SYNC */
+    SIM_OVERWRITE, /* the first ID of the file; this and the next two need sim_is_relaxed */
+    SIM_TOUCH,     /* sets the file's atime to the call's ID */
+    SIM_RENAME,    /* the file, to the name that it has */
+    SIM_LINK,      /* a symbolic link to the call's ID, under a name that other calls use too */
+    SIM_READ,      /* the size of the file and its last ID */
     SIM_FSYNC,
 };
 
@@ -58,6 +64,16 @@ struct sim_call {
     bool was_forgotten;          /* sim_forget() has taken its slot away */
     bool is_lost;                /* a recorded loss includes it */
     bool is_excused;             /* its loss cannot be detected */
+
+    /* With sim_is_relaxed. */
+    bool is_resent;
+    bool is_marked;         /* as STREAM_EARLY, when it was last executed in the write buffer */
+    uint64_t executed_slot; /* that the store had then */
+    uint64_t queued_in;     /* the generation of that execution */
+    uint64_t passed;        /* the event at which it got its `slot` */
+    bool is_late;           /* `slot` has its late change or, with `is_skipped`, its FS_SKIP */
+    bool is_skipped;
+    int refusal; /* of its late change */
 };
 
 struct sim_stream {
@@ -67,6 +83,12 @@ struct sim_stream {
     uint64_t earlier[SIM_STREAMS];           /* the returned bytes when its call began */
     bool is_core, is_busy, closes, is_resent;
     int error; /* of its last call */
+};
+
+/* The events of a file with early changes; 0: never. */
+struct sim_file {
+    uint64_t refused, acknowledged, reopened;
+    uint64_t locks_broken;
 };
 
 struct sim_command {
@@ -98,14 +120,19 @@ struct sim {
     uint64_t bound;
     bool is_buffer_full; /* every commit of the buffer fails */
     uint32_t kill_in;    /* the daemon dies at this commit or reply from now; 0: never */
+    bool drops_early;    /* it may give up early changes although no slot was forgotten */
     bool is_dead;        /* it has died so, and must be restarted */
 
     struct sim_call calls[SIM_CALLS_MAX]; /* by ID, from 1 */
     uint64_t call_count, first_open;
     struct sim_stream streams[SIM_STREAMS];
+    struct sim_file file_events[SIM_DIRS];
+    uint64_t queue[CLAIMER_QUEUE_MAX]; /* the ID of change n, at n % CLAIMER_QUEUE_MAX */
 
     struct {
         uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
+        uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
+        uint64_t overtaken, abandoned, skipped_behind, failed_calls;
     } seen;
 };
 
@@ -114,6 +141,8 @@ extern struct sim sim;
 extern bool sim_claims_files;
 /* Set before sim_init(): the cluster begins at LEVEL_FOURTH, not at the current feature level. */
 extern bool sim_begins_old;
+/* Set before sim_init(): the mount has the option `relaxed`, which needs LEVEL_LATE_CHANGES. */
+extern bool sim_is_relaxed;
 
 void sim_check(bool condition, const char *what);
 
@@ -134,6 +163,9 @@ void sim_propose(uint32_t index, bool keeps);
 /* The other host proposes a command in the next slot. */
 void sim_propose_other(const struct fs_command *c);
 void sim_propose_end(void);
+/* The other host claims the file of @dir, or gives up all its claims. */
+void sim_propose_other_claim(int dir);
+void sim_propose_other_yield(void);
 void sim_propose_expiry(void);
 /* Proposes the rise to the current feature level. It fails while a claim generation is open. */
 void sim_propose_rise(void);
@@ -183,6 +215,7 @@ void sim_on_resent(void);
 /* ---- calls (writebehind_sim_calls.c) ---- */
 
 struct sim_call *sim_call(enum sim_kind kind, int dir);
+/* It uses write-behind if the other host has claimed the file. */
 void sim_call_other(enum sim_kind kind, int dir);
 void sim_cancel(struct sim_call *call);
 enum sim_fetch { SIM_FETCH_CACHED, SIM_FETCH_EVICTED, SIM_FETCH_FAILED };
@@ -193,6 +226,8 @@ void sim_resend(void);
 uint32_t sim_open_calls(void);
 /* Mounts again, if the mount is stopped and no call is in flight. */
 void sim_remount(void);
+/* The call that has made the change @c. */
+struct sim_call *sim_call_of(const struct fs_command *c);
 void sim_calls_on_restart(enum sim_restart how);
 /* The reference has applied @c in its last slot. */
 void sim_calls_on_applied(const struct fs_command *c, uint64_t generation);
@@ -214,5 +249,30 @@ bool sim_streams_on_applied(const struct fs_command *c);
 void sim_streams_on_yield(void);
 void sim_streams_on_death(void);
 void sim_streams_on_stopped(void);
+
+/* ---- early changes (writebehind_sim_early.c); only with sim_is_relaxed ---- */
+
+enum { SIM_DATABASE_DIR = 1 }; /* SQLite has locks on its file */
+
+struct sim_contents {
+    uint64_t size, first_id, last_id, atime_id;
+};
+
+/* The program opens a file with an error again, and the administrator may acknowledge the error.
+ * Does nothing while an early change is unconfirmed. */
+void sim_early_reopen(int dir, bool acknowledges);
+/* Completes the request of @call, as the mount does. */
+void sim_early_prepare(struct sim_call *call);
+/* The reference has applied the change @c of @call, which has its new `slot` and `result`. */
+void sim_early_on_applied(struct sim_call *call, const struct fs_command *c);
+/* The reference has executed the synchronous command @c. */
+void sim_early_on_command(const struct fs_command *c, int error);
+/* Returns true if the reply is one that only this option allows. */
+bool sim_early_on_reply(struct sim_call *call, const struct fs_outcome *outcome);
+void sim_early_check_read(const struct sim_call *call, const struct sim_contents *found);
+/* Marks the early changes that the loss of @generation includes, and returns their number. */
+uint64_t sim_early_on_loss(uint64_t generation);
+uint64_t sim_early_on_refused(void *context, uint64_t ino);
+bool sim_early_is_database(void *context, uint64_t ino);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "fs/fuse/look.h"
 #include "fs/store/claims.h"
+#include "fs/store/reader.h"
 #include "tests/support/fetched_span.h"
 
 enum { CALLS_PER_NAME = 8, COMMAND_ROOM = 128 };
@@ -69,11 +70,23 @@ static uint64_t id_in(const struct fs_command *c)
     return strtoull(text, NULL, 10);
 }
 
+struct sim_call *sim_call_of(const struct fs_command *c)
+{
+    return &sim.calls[c->data_size ? id_in(c) : c->uid];
+}
+
+static uint64_t result_in_reference(const struct sim_call *c)
+{
+    if (c->kind == SIM_LINK)
+        return link_in_reference(c);
+    return c->kind <= SIM_DURABLE ? size_in_reference(c) - 8 : 0;
+}
+
 void sim_calls_on_applied(const struct fs_command *command, uint64_t generation)
 {
     if (sim_streams_on_applied(command))
         return;
-    struct sim_call *c = &sim.calls[id_in(command)];
+    struct sim_call *c = sim_call_of(command);
     sim_streams_check(c->streamed);
     sim_check(c->slot == 0, "a change is applied twice");
     sim_check(!c->is_lost, "a change is applied although it was reported lost");
@@ -82,7 +95,9 @@ void sim_calls_on_applied(const struct fs_command *command, uint64_t generation)
     sim_check(!c->mount || has_earlier_changes(c, UINT64_MAX), "a change is applied over a gap");
     c->slot = sim.reference.slot;
     c->generation = generation;
-    c->result = c->kind == SIM_LINK ? link_in_reference(c) : size_in_reference(c) - 8;
+    c->result = result_in_reference(c);
+    if (sim_is_relaxed)
+        sim_early_on_applied(c, command);
     sim_check(!has_succeeded(c) || c->result == c->returned,
               "a change is applied with a different result than it returned");
     sim.seen.buffered += generation != 0;
@@ -102,6 +117,11 @@ void sim_calls_on_loss(void *context, uint64_t generation, uint64_t changes)
         forgotten++;
         returned += has_succeeded(c);
         c->is_lost |= has_succeeded(c);
+    }
+    if (sim_is_relaxed) {
+        uint64_t early = sim_early_on_loss(generation);
+        returned += early;
+        forgotten += sim.drops_early ? early : 0;
     }
     sim_check(forgotten > 0, "a loss is recorded although no slot was forgotten");
     sim_check(changes >= returned, "the recorded loss is too small");
@@ -146,6 +166,10 @@ static void on_complete(struct request *r, int error, const struct fs_outcome *o
     free(request_bytes_take(r));
     if (sim_dies())
         return;
+    if (error == 0 && sim_is_relaxed && sim_early_on_reply(c, outcome)) {
+        end(c, outcome->error);
+        return;
+    }
     if (error == 0)
         sim_streams_check(c->streamed);
     sim.seen.early_syncs +=
@@ -202,6 +226,12 @@ static void check_read(const struct sim_call *c, uint64_t size, uint64_t id)
     sim_check(size >= c->size_before || is_in_doubt(c), "a read is stale");
 }
 
+static bool read_first_id(struct store_reader *reader, const struct sim_call *c, uint64_t *id)
+{
+    *id = sim.cache ? 0 : id_before(reader, c, 8);
+    return !sim.cache || cached_id_before(reader, sim.files[c->dir], 8, id);
+}
+
 /* As fs/fuse/read_op.c, except that a read without a lease only tries again later. */
 static void read_from(struct sim_call *c, struct look *look)
 {
@@ -213,6 +243,9 @@ static void read_from(struct sim_call *c, struct look *look)
     uint64_t id = sim.cache ? 0 : id_before(look->both, c, attr.size);
     if (sim.cache && attr.size > 0 && !cached_id_before(look->both, attr.ino, attr.size, &id))
         return;
+    struct sim_contents found = {.size = attr.size, .last_id = id, .atime_id = attr.atime_ns};
+    if (sim_is_relaxed && !read_first_id(look->both, c, &found.first_id))
+        return;
     if (reads_is_claimed(sim_reads(), look->both, &set, &by) ||
         reads_verdict(sim_reads(), look->store, &set) != PENDING_CLEAR)
         return;
@@ -223,7 +256,10 @@ static void read_from(struct sim_call *c, struct look *look)
         sim.seen.held_reads++;
         return;
     }
-    check_read(c, attr.size, id);
+    if (!sim_is_relaxed)
+        check_read(c, attr.size, id);
+    else if (!is_in_doubt(c))
+        sim_early_check_read(c, &found);
     end(c, 0);
 }
 
@@ -281,10 +317,20 @@ static struct fs_command command_of(const struct sim_call *c)
         command.parent = sim.dirs[c->dir];
         command.name = c->name;
         command.name_size = (uint32_t)strlen(c->name);
+    } else if (c->kind == SIM_TOUCH) {
+        command = (struct fs_command){.op = FS_SETATTR, .uid = (uint32_t)c->id};
+        command.ino = sim.files[c->dir];
+        command.set = FS_SET_ATIME;
+        command.atime_ns = c->id;
+    } else if (c->kind == SIM_RENAME) {
+        command = (struct fs_command){.op = FS_RENAME, .uid = (uint32_t)c->id};
+        command.parent = command.new_parent = sim_claims_files ? FS_ROOT_INO : sim.dirs[c->dir];
+        command.name = command.new_name = c->dir ? "g" : "f";
+        command.name_size = command.new_name_size = 1;
     } else {
         command.op = FS_WRITE;
         command.ino = sim.files[c->dir];
-        command.flags = FS_WRITE_APPEND;
+        command.flags = c->kind == SIM_OVERWRITE ? 0 : FS_WRITE_APPEND;
     }
     return command;
 }
@@ -309,6 +355,8 @@ static void submit(struct sim_call *c)
         r->bytes = malloc(COMMAND_ROOM);
         r->size = (uint32_t)fs_command_encode(&command, r->bytes, COMMAND_ROOM);
     }
+    if (sim_is_relaxed)
+        sim_early_prepare(c);
     writebehind_submit(sim.writebehind, r);
 }
 
@@ -332,9 +380,34 @@ struct sim_call *sim_call(enum sim_kind kind, int dir)
     return c;
 }
 
+/* Returns the open generation in which the other host has claimed @ino, or NULL. */
+static const struct host_term *claim_of_other(uint64_t ino)
+{
+    struct store_reader *reader = sim.reference.reader;
+    struct claim_place place;
+    const struct host_term *t = claims_find_host(sim.reference.store->claims, SIM_OTHER);
+    if (!t)
+        return NULL;
+    int rc = store_read_begin(reader);
+    if (rc == 0)
+        rc = claims_place(reader->s, reader->txn, ino, &place);
+    ASSERT(rc == 0);
+    store_read_end(reader);
+    return place.term == t->number ? t : NULL;
+}
+
 void sim_call_other(enum sim_kind kind, int dir)
 {
-    const struct fs_command command = command_of(new_call(kind, dir));
+    uint8_t change[COMMAND_ROOM];
+    struct fs_command command = command_of(new_call(kind, dir));
+    const struct host_term *t = kind == SIM_LINK ? NULL : claim_of_other(sim.files[dir]);
+    if (t) {
+        uint64_t time_ns = store_fixture_time(sim.proposed);
+        size_t size = fs_ahead_encode(change, sizeof change, time_ns, &command);
+        command = (struct fs_command){.op = FS_AHEAD, .term = t->number, .number = t->ahead + 1};
+        command.data = change;
+        command.data_size = (uint32_t)size;
+    }
     sim_propose_other(&command);
 }
 
@@ -387,6 +460,7 @@ void sim_calls_on_restart(enum sim_restart how)
             continue;
         free(request_bytes_take(&c->request));
         sim.seen.resent += c->is_submitted && how == SIM_KILL;
+        c->is_resent |= c->is_submitted;
         c->is_submitted = c->is_fetching = false;
         if (how != SIM_KILL)
             end(c, ENOTCONN);

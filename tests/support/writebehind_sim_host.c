@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "fs/store/claims.h"
 #include "fs/store/read/light_query.h"
 
 enum { BATCH_MAX = 64, SETTLE_ROUNDS = 4 };
@@ -228,6 +229,7 @@ void sim_announce(bool is_snapshot)
         else if (!is_snapshot && s->node == sim.node)
             (void)clients_on_result(&clients, &command, 1, sim.now_ns, &results[i]);
     }
+    clients_on_terms(&clients, sim.own.store->claims);
     wait_for_readers();
 }
 
@@ -273,6 +275,8 @@ static void start(bool keeps_mount, bool keeps_session)
                                             .passed_command = passed_command,
                                             .record_loss = sim_calls_on_loss,
                                             .on_stopped = ignore,
+                                            .on_refused = sim_early_on_refused,
+                                            .is_database = sim_early_is_database,
                                             .fetch = sim_calls_on_fetch};
     if (sim.own.flags & STORE_LIGHT)
         open_cache();

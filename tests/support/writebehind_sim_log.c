@@ -27,7 +27,19 @@ void sim_check(bool condition, const char *what)
     abort();
 }
 
-bool sim_claims_files, sim_begins_old;
+bool sim_claims_files, sim_begins_old, sim_is_relaxed;
+
+/* SIM_OVERWRITE and SIM_TOUCH begin with the ID 0. */
+static void prepare_relaxed(struct store_fixture *f)
+{
+    store_fixture_require(f, LEVEL_LATE_CHANGES);
+    for (int i = 0; i < SIM_DIRS; i++) {
+        const struct fs_command touch = {
+            .op = FS_SETATTR, .ino = sim.files[i], .set = FS_SET_ATIME};
+        made(op_write(f, sim.files[i], 0, "00000000", 8, 0));
+        made(store_fixture_apply(f, &touch));
+    }
+}
 
 static void begin_store(struct store_fixture *f, unsigned flags)
 {
@@ -43,6 +55,8 @@ static void begin_store(struct store_fixture *f, unsigned flags)
     uint64_t home = sim_claims_files ? FS_ROOT_INO : sim.dirs[0];
     for (int i = 0; i < SIM_STREAMS; i++)
         sim.streams[i].ino = made(op_create(f, home, i ? "second" : "first", 0666, 0));
+    if (sim_is_relaxed)
+        prepare_relaxed(f);
     store_fixture_checkpoint(f);
 }
 
@@ -114,6 +128,22 @@ void sim_propose_end(void)
             &(struct fs_command){.op = FS_END, .term = t->number, .number = t->ahead});
 }
 
+void sim_propose_other_claim(int dir)
+{
+    const struct host_term *t = claims_find_host(sim.reference.store->claims, SIM_OTHER);
+    sim_propose_other(&(struct fs_command){.op = FS_CLAIM,
+                                           .ino = sim_claims_files ? sim.files[dir] : sim.dirs[dir],
+                                           .number = t ? t->number : 0});
+}
+
+void sim_propose_other_yield(void)
+{
+    const struct host_term *t = claims_find_host(sim.reference.store->claims, SIM_OTHER);
+    if (t)
+        sim_propose_other(
+            &(struct fs_command){.op = FS_YIELD, .term = t->number, .number = t->ahead + 1});
+}
+
 void sim_propose_rise(void)
 {
     struct ready_list ready;
@@ -133,6 +163,11 @@ void sim_propose_expiry(void)
 
 /* ---- passing and deciding ---- */
 
+static bool is_change_of_call(enum fs_op op)
+{
+    return op == FS_WRITE || op == FS_SYMLINK || op == FS_SETATTR || op == FS_RENAME;
+}
+
 static void pass_next(void)
 {
     struct fs_command c, change;
@@ -151,10 +186,12 @@ static void pass_next(void)
         ASSERT(rc == 0);
         if (error == 0)
             sim_calls_on_applied(&change, c.term);
-    } else if (error == 0 && (c.op == FS_WRITE || c.op == FS_SYMLINK)) {
+    } else if (error == 0 && is_change_of_call(c.op)) {
         sim_calls_on_applied(&c, 0);
     } else if (error == 0 && c.op == FS_YIELD) {
         sim_streams_on_yield();
+    } else if (sim_is_relaxed) {
+        sim_early_on_command(&c, error);
     }
 }
 
