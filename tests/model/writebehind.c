@@ -645,6 +645,19 @@ Test(early, a_change_returns_at_once_and_a_read_shows_it)
     finish_with(read);
 }
 
+Test(early, small_changes_wake_the_loop_only_for_a_batch_or_a_waiting_call)
+{
+    sim.seen.wakes = 0;
+    for (int i = 0; i < 20; i++)
+        cr_assert(sim_call(SIM_APPEND, 0)->ended);
+    cr_expect_eq(sim.seen.wakes, 1);
+    call(SIM_LINK);
+    sim.seen.wakes = 0;
+    struct sim_call *behind = sim_call(SIM_APPEND, 0);
+    cr_expect(!behind->ended && sim.seen.wakes == 1);
+    finish_with(behind);
+}
+
 Test(early, a_change_waits_behind_one_that_cannot_be_early)
 {
     struct sim_call *rename = call(SIM_RENAME), *c = call(SIM_APPEND);

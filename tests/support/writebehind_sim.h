@@ -133,6 +133,7 @@ struct sim {
         uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
         uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
         uint64_t overtaken, abandoned, skipped_behind, failed_calls;
+        uint64_t wakes; /* of the loop, for a command */
     } seen;
 };
 

@@ -240,6 +240,12 @@ static void ignore(void *context)
     (void)context;
 }
 
+static void count_wake(void *context)
+{
+    (void)context;
+    sim.seen.wakes++;
+}
+
 static bool may_read_own(void *context)
 {
     return writebehind_may_read_own(context);
@@ -285,7 +291,7 @@ static void start(bool keeps_mount, bool keeps_session)
     pending = pending_new();
     pending_applied(pending, announced);
     pending_tell(pending, on_pending, NULL);
-    clients_init(&clients, sim.node, ++sim.daemon, ignore, NULL);
+    clients_init(&clients, sim.node, ++sim.daemon, count_wake, NULL);
     int rc = reads_init(&reads, sim.own.store, pending, ignore, NULL);
     if (rc == 0)
         rc = writebehind_new(&edges, sim.node, memory, &sim.writebehind);
