@@ -2,12 +2,14 @@
 
 #include "base/level.h"
 
-/* A host that has yielded had no changes left. */
+/* A host that has yielded had no changes left. The generation of a former member stays in the
+ * record for good, but apply_check_fences() refuses its changes. */
 static bool may_others_be_late(const struct apply *a)
 {
     const struct claims *c = a->s->claims;
     for (const struct host_term *t = c->terms; t < c->terms + c->count; t++)
-        if (t->is_over && !t->is_yielded && t->node != a->author)
+        if (t->is_over && !t->is_yielded && t->node != a->author &&
+            membership_seat(&a->s->membership, t->node) < MEMBERS_MAX)
             return true;
     return false;
 }

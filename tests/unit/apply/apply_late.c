@@ -350,6 +350,16 @@ Test(late, a_file_has_records_only_while_another_host_may_be_late)
     cr_expect_not(has_records(file));
 }
 
+Test(late, a_host_that_is_no_member_any_more_causes_no_records)
+{
+    uint64_t from = op_remove(as(THIRD), LATE).from;
+    while (f.slot <= from)
+        apply(THIRD, (struct fs_command){.op = FS_FORGET});
+    cr_assert_eq(apply(OTHER, write_of("new")), 0);
+    cr_expect_not(has_records(file));
+    cr_expect_eq(late(LATE, write_of("1")), EIO);
+}
+
 /* ---- other refusals ---- */
 
 static void expect_refusal(struct fs_command c, int error)
