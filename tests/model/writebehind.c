@@ -1,6 +1,6 @@
-/* The write-behind module on a simulated log (tests/support/writebehind_sim.h), which checks every
- * reply: first one history for each rule, then random ones. PAXFS_SEED selects the first
- * random history, and PAXFS_HISTORIES sets their number. */
+/* The write-behind module on a simulated log (tests/support/writebehind/writebehind_sim.h), which
+ * checks every reply: first one history for each rule, then random ones. PAXFS_SEED selects the
+ * first random history, and PAXFS_HISTORIES sets their number. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -17,7 +17,7 @@
 #include "fs/writebehind/recall.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 /* ---- one history for each rule ---- */
 

@@ -1,5 +1,5 @@
 /* The calls of the simulated host, and the checks of their replies against the reference. */
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -8,7 +8,7 @@
  *     fsync and rename fail.
  *   - A read shows every change that has returned, and none that has neither returned nor passed.
  */
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 #include <errno.h>
 

@@ -1,5 +1,5 @@
 /* The streams of the simulated host. Each writes one byte per call, which is its offset. */
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 #include <stdlib.h>
 #include <string.h>

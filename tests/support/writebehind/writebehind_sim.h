@@ -1,4 +1,5 @@
-/* tests/support/writebehind_sim.h: one host with the real write-behind module, on a simulated log.
+/* tests/support/writebehind/writebehind_sim.h: one host with the real write-behind module, on a
+ * simulated log.
  *
  * The host has real clients, reads, a store and a write buffer. The test replaces consensus: it
  * decides when each command is proposed, passes, is decided and is applied. A second store, the

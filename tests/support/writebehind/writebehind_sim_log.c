@@ -1,5 +1,5 @@
 /* The simulated log, and the reference store that applies each slot when it passes. */
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
  *
  * To die at an arbitrary point, it copies the memory that the next daemon inherits. The running
  * function then continues, but its commands and replies are ignored. */
-#include "tests/support/writebehind_sim.h"
+#include "tests/support/writebehind/writebehind_sim.h"
 
 #include <errno.h>
 #include <lmdb.h>
