@@ -1,0 +1,86 @@
+"""The mount option `relaxed` on slow links, and beside hosts of the last release."""
+import os
+
+import early_changes, outages
+from early_changes import OLD, Job, end_generation, stranded
+from failovers import Scene
+from files import KIB, MIB, read
+from harness import check, test, wait_until
+from host_clusters import by_role, root_of, slow_down
+from hosts import Host, Network
+from releases import LAST, LEVEL, await_level_begun, finish, level, released_programs
+from services import Services
+
+
+class UnfinishedHost(Host):
+    def command(self, line):
+        return super().command("export PAXFS_UNFINISHED=1; " + line)
+
+
+def seen_by_read(host, name):
+    return "/srv/shared"
+
+
+def seen_by_snapshot(host, name):
+    host.run("paxfs snapshot create " + name)
+    return "/srv/shared/.paxfs/snapshots/" + name
+
+
+def seen_by_backup(host, name):
+    host.run("paxfs backup /tmp/{0} && paxfs backup extract /tmp/{0} / --to /tmp/{0}.files".format(name), timeout=90)
+    return "/tmp/%s.files" % name
+
+
+def check_observer(writer, observer, observe, name):
+    """The queue takes longer to send than a lease lasts, or a recall waits. Returns whether it had returned changes."""
+    writer.run("mkdir /srv/shared/{0} && cd /srv/shared/{0} && seq 100000 >file && sync file".format(name))
+    slow_down(writer, 10)
+    writer.run("dd if=/dev/urandom bs=%d count=%d iflag=fullblock | tee /tmp/file >/srv/shared/%s/file" % (32 * KIB, 96, name))
+    is_behind = writer.status()["ahead"]["early_unconfirmed"] > 0
+    found = read("%s%s/%s/file" % (root_of(observer), observe(observer, name), name))
+    check(found == read(root_of(writer) + "/tmp/file"), "%s has %d of %d bytes" % (observe.__name__, len(found), 3 * MIB))
+    writer.run("tc qdisc del dev eth0 root")
+    return is_behind
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def reads_snapshots_and_backups_include_early_writes_at_10_mbit(c):
+    names = ("d%d" % number for number in range(1000))
+    with Network(c, 3, UnfinishedHost) as network:
+        hosts = by_role(network)
+        wait_until(lambda: all(host.status()["membership"]["level"] == LEVEL + 1 for host in hosts), 20, "the feature level")
+        for writer in hosts[:2]:
+            writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
+            for observe in seen_by_snapshot, seen_by_backup, seen_by_read:
+                wait_until(lambda: check_observer(writer, hosts[2], observe, next(names)), 20, "writes are early")
+
+
+@test(up=False, limit=240)
+def the_option_takes_effect_when_the_last_host_of_version_1_0_0_is_upgraded(c):
+    """The job keeps its mount and its descriptors during the rise."""
+    def waits_with_write_behind():
+        made = c.changes_made(s.victim)
+        check(not job.is_early(), "a write is early at feature level %d" % level(c, s.victim))
+        return c.changes_made(s.victim) > made
+
+    os.environ.pop("PAXFS_UNFINISHED", None) # the release would use its own unfinished feature level
+    released_programs(c, LAST).up()
+    early_changes.configure(c)
+    for k in 1, 2:
+        c.stop(k)
+        c.start(k)
+    with Services() as services:
+        outages.prepare(c)
+        s = Scene(c, services, 1)
+        job = Job(s)
+        wait_until(waits_with_write_behind, 20, "n1 uses write-behind")
+        check(read(c.mnt(3, job.directory, "probe")) == OLD, "the old host reads wrong data")
+        c.stop(3)
+        c.start(3)
+        wait_until(lambda: "is finished" in finish(c, 1, expect=None) or level(c, 1) > LEVEL, 30, "the rise")
+        await_level_begun(c)
+        job.await_early()
+        with stranded(s, lambda job: [job.append("log", b"late")]) as job:
+            end_generation(job)
+        job.sync()
+        job.check_file("log", OLD + b"late")

@@ -1,0 +1,366 @@
+"""Early changes that an outage interrupts are written late, in order and exactly once."""
+import errno, fcntl, os, shutil, signal, time
+
+import early_changes, light_member, outages
+from early_changes import OLD, Job, await_drained, counter, end_generation, late_count, lines, rotate, scene, stranded
+from failovers import Scene
+from file_changes import read
+from files import KIB, MIB, mode_of, write
+from full_disks import fill_completely
+from harness import check, check_in_time, now, test, wait_until
+from quota_commands import quota
+from rejoining import await_back, member
+from releases import await_level_begun
+from reports import metric
+from services import Services
+from unconfirmed import fsync
+
+QUEUE = 120 # nearly the 128 changes that a host can queue
+LOG = OLD + b"".join(lines(QUEUE))
+
+
+def fill_queue(job):
+    return [job.append("log", line) for line in lines(QUEUE)]
+
+
+def check_log(job):
+    job.run((os.fsync, job.appender("log")))
+    job.check_file("log", LOG)
+    job.check_refused()
+
+
+def check_written_late(s):
+    def prepare(job):
+        return [job.overwrite("table", b"first"), job.append("log", b"a"), job.overwrite("table", b"second", 3),
+                job.chmod("table", 0o600), job.append("log", b"b"), job.append("table", b"end"), job.chmod("table", 0o640),
+                (os.utime, job.fd("table"), (1000, 1000)), (os.close, job.appender("log"))]
+
+    with stranded(s, prepare) as job:
+        before = late_count(s.c, s.victim)
+        check((read(job.there("table")), read(job.there("log"))) == (OLD, OLD), "a change has passed the cut")
+    wait_until(lambda: os.stat(job.there("table")).st_mtime == 1000, 30, "the changes arrive without a further call")
+    job.check_file("table", b"firsecond9end")
+    job.check_file("log", OLD + b"ab")
+    check(mode_of(job.there("table")) == 0o640, "the mode is %o" % mode_of(job.there("table")))
+    job.check_refused()
+    count = late_count(s.c, s.victim)
+    check(count - before == 8, "%d of 8 changes were late" % (count - before))
+    check(metric(s.c, s.victim, "late_changes_total") == count, "the metric differs from the status")
+    return job
+
+
+@test(up=False)
+def changes_are_written_late_and_in_order_after_a_cut(c):
+    with scene(c, of_leader=True) as s:
+        check_written_late(s).await_early()
+        rotate(s)
+        check_written_late(s)
+
+
+@test(up=False)
+def a_light_member_writes_its_changes_late(c):
+    light_member.add(early_changes.configure(c).up())
+    await_level_begun(c)
+    with Services() as services:
+        outages.prepare(c)
+        check_written_late(Scene(c, services, light_member.LIGHT, (1, 2)))
+
+
+@test(up=False)
+def changes_are_written_late_after_the_session_has_expired(c):
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job:
+            before = outages.expiries(c, s.victim)
+            wait_until(lambda: outages.expiries(c, s.victim) > before, outages.EXPIRY_S, "the session expires")
+        check_log(job)
+
+
+@test(up=False)
+def changes_are_written_late_after_a_state_transfer(c):
+    early_changes.up(c.give_disks(outages.WRITE_BEHIND_DISK))
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job:
+            end_generation(job)
+            s.outrun_logs()
+        check_log(job)
+        s.check_transferred()
+
+
+@test(up=False)
+def changes_that_were_applied_without_their_host_knowing_are_not_repeated(c):
+    def attempt():
+        job = Job(s)
+        calls = fill_queue(job)
+        job.await_early()
+        with outages.deafness(c, s.victim):
+            job.process.begin(early_changes.perform, calls)
+            size = len(read(job.there("log")))
+            is_hit = size > len(OLD) and counter(c, s.victim, "early_unconfirmed") > 0
+        job.process.result()
+        check_log(job)
+        return is_hit
+
+    with scene(c) as s:
+        wait_until(attempt, 30, "another host reads changes that their host has not confirmed")
+
+
+# ---- the daemon ends
+
+@test(up=False)
+def a_daemon_that_is_killed_with_a_full_queue_repeats_and_loses_nothing(c):
+    outages.need_takeover()
+    with scene(c) as s:
+        for steps in ("crash",), ("crash", "end"), ("end", "crash", "crash"):
+            with stranded(s, fill_queue) as job:
+                for step in steps:
+                    s.crash_daemon() if step == "crash" else end_generation(job)
+            check_log(job)
+            rotate(s)
+
+
+def stop_during_late_writes(job, name, size):
+    """Stops the victim's daemon as soon as the file has grown. Returns whether the file still lacks some of @size bytes."""
+    daemon, start, deadline = job.c.pid(job.k), os.path.getsize(job.there(name)), now() + 150
+    job.c.heal()
+    while start < size and os.path.getsize(job.there(name)) == start:
+        check_in_time(now() < deadline, "no late write arrives")
+        time.sleep(0.001)
+    os.kill(daemon, signal.SIGSTOP)
+    return os.path.getsize(job.there(name)) < size
+
+
+@test(up=False)
+def a_daemon_that_is_killed_during_late_writes_repeats_and_loses_nothing(c):
+    def attempt():
+        kills = 0
+        with stranded(s, fill_queue) as job:
+            end_generation(job)
+            for _ in range(3):
+                kills += stop_during_late_writes(job, "log", len(LOG))
+                os.kill(c.pid(s.victim), signal.SIGKILL)
+                wait_until(lambda: (pid := c.pid(s.victim)) and not outages.is_stopped(pid), 20, "the next daemon runs")
+        check_log(job)
+        rotate(s)
+        return kills
+
+    outages.need_takeover()
+    with scene(c) as s:
+        wait_until(attempt, 30, "a daemon is killed between two late writes")
+
+
+@test(up=False)
+def a_restart_during_a_cut_keeps_the_early_changes(c):
+    outages.need_takeover()
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job:
+            end_generation(job)
+            outages.paxfs(c, s.victim, "restart", expect=None)
+        check_log(job)
+
+
+def stop_without_quorum(job):
+    output = outages.paxfs(job.c, job.k, "stop").output
+    wait_until(lambda: not job.c.pid(job.k), 20, "the daemon exits")
+    job.service.end()
+    return output
+
+
+@test(up=False)
+def the_next_start_sends_the_changes_of_a_stop_without_a_quorum(c):
+    """The other hosts are down, so that they cannot end the generation meanwhile."""
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job:
+            for k in s.other, s.third:
+                outages.stop_daemon(c, k)
+            stop_without_quorum(job)
+        light_member.start_daemon(c, s.victim)
+        wait_until(lambda: c.status(s.victim), 20, "the daemon replies")
+        for k in s.other, s.third:
+            c.signal(k, signal.SIGCONT)
+        await_drained(c, s.victim)
+        wait_until(lambda: c.status(s.victim)["serving"], 20, "n%d has a quorum" % s.victim)
+        c.stop(s.victim)
+        c.start(s.victim)
+        if "event=write_refused" in c.log(s.victim): # the session has expired
+            check(LOG.startswith(read(job.there("log"))), "the file is not a prefix of its writes")
+        else:
+            job.check_file("log", LOG)
+
+
+@test(up=False)
+def a_stop_without_a_quorum_reports_the_files_whose_generation_has_ended(c):
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job:
+            end_generation(job)
+            stop_without_quorum(job)
+        c.start(s.victim)
+        job.check_refused("log")
+        job.check_file("log", OLD)
+        outages.paxfs(c, s.victim, "ahead", "acknowledge")
+        Job(s).await_early()
+
+
+@test(up=False)
+def a_host_that_loses_power_loses_only_a_suffix(c):
+    def prepare(job):
+        job.run(job.append("log", b"synced"))
+        return fill_queue(job)
+
+    with scene(c) as s:
+        with stranded(s, prepare) as job:
+            c.kill(s.victim)
+        job.service.end()
+        end_generation(job)
+        c.start(s.victim)
+        job.check_file("log", OLD + b"synced")
+        Job(s).await_early()
+
+
+@test(up=False, limit=180)
+def a_host_that_loses_its_log_reports_its_early_changes_as_lost(c):
+    outages.need_takeover()
+    outages.prepare(early_changes.up(c))
+    with Services() as services:
+        s = Scene(c, services, c.follower())
+        old_id = member(c, s.other, "n%d" % s.victim)["node_id"]
+        with stranded(s, fill_queue) as job:
+            end_generation(job)
+            outages.stop_daemon(c, s.victim)
+            shutil.rmtree(c.state(s.victim, "wal"))
+            os.kill(c.pid(s.victim), signal.SIGKILL)
+        await_back(c, s.victim, s.other, old_id)
+        wait_until(lambda: {"changes_lost", "mount_stopped"} <= set(outages.reasons(c, s.victim)), 20, "the loss is reported")
+        check(counter(c, s.victim, "lost_changes") == QUEUE, "the status is %s" % c.status(s.victim)["ahead"])
+        job.check_fails("fsync", (os.fsync, job.appender("log")))
+        check(read(job.there("log")) == OLD, "the file has changed")
+
+
+# ---- other calls meanwhile
+
+def read_repeatedly(fd, size, count):
+    """Returns the different results."""
+    return {(os.pread(fd, 2 * size, 0), os.fstat(fd).st_size) for _ in range(count)}
+
+
+@test(up=False)
+def local_reads_never_miss_a_change_that_is_written_late(c):
+    def prepare(job):
+        job.reader = job.service.process()
+        calls = fill_queue(job)
+        job.readers_fd = job.reader.call(os.open, job.here("log"), os.O_RDWR)
+        return calls
+
+    with scene(c) as s:
+        with stranded(s, prepare) as job:
+            end_generation(job)
+            job.reader.begin(read_repeatedly, job.readers_fd, len(LOG), 500)
+            s.witness.begin(read, job.here("log"))
+        found = job.reader.result() | {(s.witness.result(), len(LOG))}
+        check(found == {(LOG, len(LOG))}, "the sizes were %s, not %d" % ({(len(data), size) for data, size in found}, len(LOG)))
+        check(late_count(c, s.victim) == QUEUE, "%d changes were late" % late_count(c, s.victim))
+
+
+@test(up=False)
+def a_renamed_file_is_whole_although_its_writes_were_late(c):
+    def published():
+        try:
+            return read(job.there("published"))
+        except FileNotFoundError:
+            check_in_time(now() < deadline, "the rename does not arrive")
+
+    with scene(c) as s:
+        with stranded(s, lambda job: fill_queue(job) + [(os.close, job.appender("log"))]) as job:
+            job.process.begin(os.rename, job.here("log"), job.here("published"))
+            end_generation(job)
+        deadline = now() + 150
+        while (found := published()) is None:
+            time.sleep(0.001)
+        check(found == LOG, "the rename has overtaken %d bytes" % (len(LOG) - len(found)))
+        job.process.result()
+
+
+# ---- changes of other hosts that refuse nothing
+
+@test(up=False)
+def a_rename_link_or_chmod_by_another_host_refuses_no_late_write(c):
+    names = "renamed", "moved", "linked", "restricted", "touched", "read"
+    with scene(c) as s:
+        with stranded(s, lambda job: [job.overwrite(name, b"new") for name in names]) as job:
+            os.rename(job.there("renamed"), job.there("new-name"))
+            os.rename(job.there("moved"), s.there("moved"))
+            os.link(job.there("linked"), s.there("link"))
+            os.chmod(job.there("restricted"), 0o400)
+            os.utime(job.there("touched"))
+            fsync(job.there("read"))
+        job.run(*((os.fsync, job.fd(name)) for name in names))
+        for name in "new-name", "../moved", "../link", *names[2:]:
+            job.check_file(name, b"new3456789")
+        check(mode_of(job.there("restricted")) == 0o400, "a late write has changed the mode")
+        job.check_refused()
+
+
+@test(up=False)
+def a_late_append_follows_the_append_of_another_host(c):
+    with scene(c) as s:
+        with stranded(s, lambda job: [job.append(name, b"late") for name in ("log", "log", "rotated")]) as job:
+            write(job.there("log"), b"other", os.O_APPEND)
+            os.truncate(job.there("rotated"), 0)
+        job.run(job.append("log", b"end"), (os.fsync, job.appender("log")))
+        job.check_file("log", OLD + b"otherlatelateend")
+        job.check_file("rotated", b"late")
+        job.check_refused()
+
+
+@test(up=False)
+def the_fence_of_another_service_refuses_no_late_write(c):
+    with scene(c) as s:
+        old = s.owner()
+        with stranded(s, fill_queue) as job:
+            s.take_over(old)
+        check_log(job)
+        s.check_fenced(old.process, "the previous owner")
+
+
+@test(up=False)
+def a_lock_that_no_other_host_has_taken_refuses_no_late_write(c):
+    def prepare(job):
+        job.run((fcntl.flock, job.appender("log"), fcntl.LOCK_EX))
+        return fill_queue(job)
+
+    with scene(c) as s:
+        with stranded(s, prepare) as job:
+            before = outages.expiries(c, s.victim)
+            wait_until(lambda: outages.expiries(c, s.victim) > before, outages.EXPIRY_S, "the session expires")
+        check_log(job)
+
+
+def large_appends(job):
+    return [job.append("log", line) for line in lines(16, 64 * KIB)]
+
+
+def check_large_appends(job):
+    job.run((os.fsync, job.appender("log")))
+    job.check_file("log", OLD + b"".join(lines(16, 64 * KIB)))
+    job.check_refused()
+    job.check_fails("a further write", job.append("log", bytes(64 * KIB)), errno.EDQUOT, errno.ENOSPC)
+
+
+@test(up=False)
+def a_quota_that_has_filled_up_refuses_no_late_write(c):
+    with scene(c) as s:
+        os.mkdir(s.here("q"))
+        quota("set", s.here("q"), "--bytes", 64 * MIB)
+        with stranded(s, large_appends, "q") as job:
+            end_generation(job)
+            early_changes.fill_quota(s.there("q"))
+        check_large_appends(job)
+
+
+@test(up=False, limit=300)
+def a_filesystem_that_has_filled_up_refuses_no_late_write(c):
+    early_changes.up(c.give_disks(outages.WRITE_BEHIND_DISK))
+    with scene(c) as s:
+        with stranded(s, large_appends) as job:
+            end_generation(job)
+            fill_completely(s.there("ballast"))
+        check_large_appends(job)
