@@ -52,6 +52,10 @@ def early_count(c, k):
     return counter(c, k, "early_changes")
 
 
+def early_total(c):
+    return sum(early_count(c, k) for k in c.running())
+
+
 def late_count(c, k):
     return counter(c, k, "late_changes")
 

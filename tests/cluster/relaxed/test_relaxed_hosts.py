@@ -1,14 +1,14 @@
 """The mount option `relaxed` on slow links, and beside hosts of the last release."""
-import os
+import os, shutil, signal
 
 import early_changes, outages
 from early_changes import OLD, Job, end_generation, stranded
 from failovers import Scene
 from files import KIB, MIB, read
-from harness import check, test, wait_until
+from harness import BIN, check, test, wait_until
 from host_clusters import by_role, root_of, slow_down
 from hosts import Host, Network
-from releases import LAST, LEVEL, await_level_begun, finish, level, released_programs
+from releases import LAST, LEVEL, Installation, await_level_begun, finish, level, released_programs
 from services import Services
 
 
@@ -56,7 +56,7 @@ def reads_snapshots_and_backups_include_early_writes_at_10_mbit(c):
 
 
 @test(up=False, limit=240)
-def the_option_takes_effect_when_the_last_host_of_version_1_0_0_is_upgraded(c):
+def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgraded(c):
     """The job keeps its mount and its descriptors during the rise."""
     def waits_with_write_behind():
         made = c.changes_made(s.victim)
@@ -71,10 +71,16 @@ def the_option_takes_effect_when_the_last_host_of_version_1_0_0_is_upgraded(c):
         c.start(k)
     with Services() as services:
         outages.prepare(c)
-        s = Scene(c, services, 1)
+        s = Scene(c, services, 1, (3, 2))
         job = Job(s)
+        job.run(job.append("log", b"returned"))
         wait_until(waits_with_write_behind, 20, "n1 uses write-behind")
-        check(read(c.mnt(3, job.directory, "probe")) == OLD, "the old host reads wrong data")
+        with outages.cut(c, s.victim):
+            job.process.begin(*job.append("log", b"waited"))
+            check(read(job.there("log")) == OLD + b"returned", "the old host reads wrong data")
+            check(not job.process.has_returned(), "a write has returned during a cut")
+        job.process.result()
+        job.check_file("log", OLD + b"returnedwaited")
         c.stop(3)
         c.start(3)
         wait_until(lambda: "is finished" in finish(c, 1, expect=None) or level(c, 1) > LEVEL, 30, "the rise")
@@ -82,5 +88,32 @@ def the_option_takes_effect_when_the_last_host_of_version_1_0_0_is_upgraded(c):
         job.await_early()
         with stranded(s, lambda job: [job.append("log", b"late")]) as job:
             end_generation(job)
+        job.sync()
+        job.check_file("log", OLD + b"late")
+
+
+def last_release_without_unfinished_level(c):
+    """Returns a folder of programs."""
+    released = os.path.dirname(released_programs(c, LAST).paxfs)
+    folder = shutil.copytree(released, os.path.join(c.dir, "released"))
+    with open(folder + "/paxfsd", "w") as f:
+        f.write('#!/bin/sh\nunset PAXFS_UNFINISHED\nexec %s/paxfsd "$@"\n' % released)
+    return folder
+
+
+@test(up=False, limit=240)
+def a_daemon_of_version_1_0_0_does_not_discard_early_changes(c):
+    outages.need_takeover()
+    k = early_changes.up(c).follower()
+    old, host = last_release_without_unfinished_level(c), Installation(c, k, BIN)
+    c.mount_with(k, "relaxed")
+    with Services() as services:
+        outages.prepare(c)
+        with stranded(Scene(c, services, k), lambda job: [job.append("log", b"late")]) as job:
+            end_generation(job)
+            host.install(old)
+            os.kill(c.pid(k), signal.SIGKILL)
+            wait_until(lambda: "upgrade paxfs on this host" in c.log(k), 20, "the old daemon refuses to start")
+            host.install(BIN)
         job.sync()
         job.check_file("log", OLD + b"late")

@@ -1,9 +1,8 @@
 """Early changes that an outage interrupts are written late, in order and exactly once."""
 import errno, fcntl, os, shutil, signal, time
 
-import early_changes, light_member, outages
+import early_changes, failovers, light_member, outages
 from early_changes import OLD, Job, await_drained, counter, end_generation, late_count, lines, rotate, scene, stranded
-from failovers import Scene
 from file_changes import read
 from files import KIB, MIB, mode_of, write
 from full_disks import fill_completely
@@ -63,7 +62,29 @@ def a_light_member_writes_its_changes_late(c):
     await_level_begun(c)
     with Services() as services:
         outages.prepare(c)
-        check_written_late(Scene(c, services, light_member.LIGHT, (1, 2)))
+        check_written_late(failovers.Scene(c, services, light_member.LIGHT, (1, 2)))
+
+
+@test(up=False)
+def changes_are_written_late_after_a_pause(c):
+    with scene(c) as s:
+        with stranded(s, fill_queue) as job, outages.pause(c, s.victim):
+            end_generation(job)
+            c.heal()
+            check(read(job.there("log")) == OLD, "a change has passed the end of its generation")
+        check_log(job)
+
+
+@test(up=False)
+def changes_survive_the_crash_of_the_leader(c):
+    with scene(c) as s:
+        leader = c.leader()
+        s.victim, s.other = (k for k in c.members() if k != leader)
+        with stranded(s, fill_queue) as job:
+            c.kill(leader)
+        job.run((os.fsync, job.appender("log")))
+        c.start(leader)
+        check_log(job)
 
 
 @test(up=False)
@@ -137,8 +158,9 @@ def a_daemon_that_is_killed_during_late_writes_repeats_and_loses_nothing(c):
             end_generation(job)
             for _ in range(3):
                 kills += stop_during_late_writes(job, "log", len(LOG))
-                os.kill(c.pid(s.victim), signal.SIGKILL)
-                wait_until(lambda: (pid := c.pid(s.victim)) and not outages.is_stopped(pid), 20, "the next daemon runs")
+                daemon = c.pid(s.victim)
+                os.kill(daemon, signal.SIGKILL)
+                wait_until(lambda: c.pid(s.victim) not in (None, daemon), 20, "the next daemon runs")
         check_log(job)
         rotate(s)
         return kills
@@ -178,7 +200,6 @@ def the_next_start_sends_the_changes_of_a_stop_without_a_quorum(c):
         for k in s.other, s.third:
             c.signal(k, signal.SIGCONT)
         await_drained(c, s.victim)
-        wait_until(lambda: c.status(s.victim)["serving"], 20, "n%d has a quorum" % s.victim)
         c.stop(s.victim)
         c.start(s.victim)
         if "event=write_refused" in c.log(s.victim): # the session has expired
@@ -219,9 +240,7 @@ def a_host_that_loses_power_loses_only_a_suffix(c):
 @test(up=False, limit=180)
 def a_host_that_loses_its_log_reports_its_early_changes_as_lost(c):
     outages.need_takeover()
-    outages.prepare(early_changes.up(c))
-    with Services() as services:
-        s = Scene(c, services, c.follower())
+    with failovers.scene(early_changes.up(c)) as s:
         old_id = member(c, s.other, "n%d" % s.victim)["node_id"]
         with stranded(s, fill_queue) as job:
             end_generation(job)

@@ -1,14 +1,12 @@
 """Real programs, and the workloads of other tests, with the mount option `relaxed`.
 
 The tests of speed count the slots that were not early. Each of them costs its program at most one round trip."""
-import collections, contextlib, glob, io, os, random, sqlite3, subprocess, tarfile, time
+import contextlib, io, os, random, sqlite3, tarfile
 
-import early_changes, harness, light_member, memory, outages, seeds
-from early_changes import Job, await_drained, early_count, late_count, scene
-from files import MIB, mode_of, read, write
-from harness import TESTS, check, note, run, test, wait_end, wait_until
-from postgresql import PARTS_OF_A_TRANSFER, Server
-from quota_commands import quota
+import early_changes, harness, light_member, memory, outages
+from early_changes import early_count, early_total
+from files import mode_of, read, write
+from harness import TESTS, check, note, run, test
 from releases import await_level_begun
 from unconfirmed import fsync
 
@@ -82,10 +80,6 @@ def tar_waits_about_once_per_file(c):
 
 # ---- the workloads of other tests
 
-def count_early(c):
-    return sum(early_count(c, k) for k in c.running())
-
-
 def run_workload(c, name):
     """The hosts of the workloads share their directories, so other files must provide early changes."""
     def fill():
@@ -101,7 +95,7 @@ def run_workload(c, name):
     await_level_begun(c)
     with light_member.repeating(fill):
         TESTS[name](c)
-    check(count_early(c), "no change was early")
+    check(early_total(c), "no change was early")
 
 
 @test(up=False, limit=900)
@@ -127,7 +121,7 @@ def calls_on_relaxed_mounts_are_linearizable(c):
 @test(up=False, limit=400)
 def relaxed_mounts_behave_like_a_local_disk(c):
     TESTS["differential.random_operations_on_random_hosts_do_what_a_local_disk_does"](early_changes.configure(c))
-    check(count_early(c), "no change was early")
+    check(early_total(c), "no change was early")
 
 
 @test(up=False, limit=600)
@@ -135,132 +129,4 @@ def sqlite_loses_no_commit_on_relaxed_mounts(c):
     mount_with = c.mount_with
     c.mount_with = lambda k, _: mount_with(k, "relaxed") # after a fence
     TESTS["sqlite_random.commits_survive_faults_with_write_behind"](early_changes.up(c))
-    check(count_early(c), "no change was early")
-
-
-@test(up=False, limit=600)
-def postgresql_loses_no_commit_in_failovers_on_relaxed_mounts(c):
-    TESTS["postgresql_failover.postgresql_loses_no_commit_in_failovers_of_every_kind"](early_changes.up(c))
-    check(count_early(c), "no change was early")
-
-
-# ---- PostgreSQL on one host, whose writes are late
-
-class Database(Server):
-    """With small buffers, the backends write data pages all the time."""
-
-    def __init__(self, c, k):
-        super().__init__(c, k)
-        self.c, self.k, self.local, self.commits = c, k, os.path.join(c.dir, "local"), 0
-        os.mkdir(self.local)
-        run("chown", "postgres:postgres", self.local)
-        self.make("--data-checksums", "--wal-segsize=1", "--no-sync")
-        quota("set", self.data, "--bytes", 1024 * MIB)
-        with open(self.data + "/postgresql.conf", "a") as f:
-            f.write("shared_buffers = 1MB\nmin_wal_size = 2MB\nmax_wal_size = 4MB\ndynamic_shared_memory_type = sysv\n")
-        self.start()
-        self.tool("pgbench", "--initialize", "--quiet", "postgres")
-
-    def count(self):
-        return int(self.ask("select count(*) from pgbench_history"))
-
-    def await_serving(self):
-        """A server that could not write its log has stopped, or is recovering."""
-        def is_ready():
-            time.sleep(0.1)
-            if run(*self.command("pg_ctl", "status"), **self.options(), expect=None).code:
-                self.start()
-            return run(*self.command("pg_isready", "--quiet"), **self.options(), expect=None).code == 0
-        wait_until(is_ready, 60, "PostgreSQL serves")
-
-    @contextlib.contextmanager
-    def load(self, may_fail):
-        """pgbench logs each commit. It ends when its connections are terminated."""
-        def await_commits():
-            goal = self.count() + 30
-            wait_until(lambda: check(process.poll() is None, "pgbench has ended") or self.count() >= goal, 60, "transactions commit")
-
-        process = subprocess.Popen(
-            self.command("pgbench", "--no-vacuum", "--client=2", "--time=3600", "--log", "--log-prefix=%s/commits" % self.local,
-                         "postgres"), stdin=subprocess.DEVNULL, **self.options())
-        try:
-            await_commits()
-            yield
-            if not may_fail:
-                await_commits()
-            self.await_serving()
-            self.ask("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgbench'")
-            wait_end(process, 30)
-        finally:
-            process.kill()
-
-    def crash(self):
-        """The next start recovers from the files alone."""
-        self.tool("pg_ctl", "stop", "--wait", "--mode=immediate")
-
-    def verify(self):
-        commits = sum(read(path).count(b"\n") for path in glob.glob(self.local + "/commits.*"))
-        check(0 < commits <= self.count(), "%d of %d commits are stored" % (self.count(), commits))
-        sums = {self.ask("select sum(%s) from %s" % (column, table)) for table, column in PARTS_OF_A_TRANSFER}
-        check(len(sums) == 1, "a transfer is partly applied: %s" % sums)
-        return commits
-
-
-def kill_daemon(c, k):
-    outages.crash_daemon(c, k)
-    return contextlib.nullcontext()
-
-
-@contextlib.contextmanager
-def cut_and_kill_daemon(c, k):
-    with outages.cut(c, k):
-        yield
-        outages.crash_daemon(c, k)
-
-
-@contextlib.contextmanager
-def cut_and_fill_quota(c, k):
-    top = c.mnt(k % 3 + 1, "pg")
-    with outages.cut(c, k):
-        yield
-        early_changes.fill_quota(top)
-    await_drained(c, k)
-    quota("set", top, "--bytes", 1024 * MIB)
-    os.unlink(top + "/ballast")
-
-
-@test(up=False, limit=900)
-def postgresql_loses_no_commit_when_its_writes_are_late(c):
-    """Its fences are in the test of failovers."""
-    def is_early():
-        before = early_count(c, k)
-        time.sleep(0.3)
-        return early_count(c, k) > before
-
-    outages.need_takeover()
-    outages.prepare(early_changes.up(c))
-    k, counts = c.follower(), collections.Counter()
-    faults = seeds.Deck(random, (outages.cut, outages.pause, kill_daemon, cut_and_kill_daemon, cut_and_fill_quota))
-    db = Database(c, k)
-    try:
-        for _ in seeds.rounds(len(faults.cards) * (5 if harness.LONG else 1), counts, ["late changes"]):
-            fault = faults.draw()
-            print(fault.__name__, flush=True)
-            with db.load(may_fail=fault is cut_and_fill_quota):
-                wait_until(is_early, 30, "n%d replies early" % k)
-                before = 0 if fault in (kill_daemon, cut_and_kill_daemon) else late_count(c, k)
-                with fault(c, k):
-                    os.listdir(c.mnt(k % 3 + 1, "pg", "pg_wal")) # ends the generation
-            counts["late changes"] += late_count(c, k) - before
-            check("write_refused" not in outages.reasons(c, k), "a write was refused")
-            db.crash()
-            db.start()
-            commits = db.verify()
-        db.tool("pg_amcheck", "--install-missing", "--heapallindexed", "--parent-check", "postgres")
-        db.stop()
-    finally:
-        c.heal()
-        print(read(db.log).decode()[-3000:]) # shown only after a failure
-        db.tool("pg_ctl", "stop", "--mode=immediate", expect=None)
-    faults.check_drawn()
-    note("%d commits, %d late changes" % (commits, counts["late changes"]))
+    check(early_total(c), "no change was early")

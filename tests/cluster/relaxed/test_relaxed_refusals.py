@@ -1,7 +1,7 @@
 """A late change never overwrites newer data and never passes a fence. Its refusal is never silent."""
 import errno, fcntl, os
 
-import outages, sqlite_programs
+import early_changes, failovers, outages, sqlite_programs
 from early_changes import MODE, OLD, Job, await_drained, end_generation, late_count, scene, stranded
 from file_changes import ACL, PUNCH_HOLE_KEEP_SIZE, checked, libc, map_page, munmap, open_locked, read, store_and_sync
 from files import ACL_ACCESS, mode_of, write
@@ -92,6 +92,22 @@ def each_change_of_data_by_another_host_refuses_a_late_write(c):
         for name in newer:
             if newer[name]: # the report of an empty file ends
                 job.check_fails("fsync after the change '%s'" % name, (os.fsync, job.fd(name)), errno.ESTALE)
+
+
+@test(up=False)
+def the_option_buffered_does_not_let_a_late_write_pass_newer_data(c):
+    """Without `relaxed`, the writes would be in a buffer, which goes to its offset in any case."""
+    def prepare(job):
+        write_block = os.write, job.fd("file"), bytes(4000)
+        job.run(*[write_block] * 100)
+        return [write_block] * 100
+
+    with scene(early_changes.up(c, "relaxed,buffered")) as s:
+        with stranded(s, prepare) as job:
+            write(job.there("file"), b"other", os.O_TRUNC)
+        job.check_refused("file")
+        job.check_file("file", b"other")
+        check(metric(c, s.victim, "buffered_writes_total") == 0, "a write was buffered")
 
 
 @test(up=False)
@@ -229,6 +245,23 @@ def a_waiting_rename_does_not_publish_a_refused_file(c):
         check(job.process.errno(), "the rename has published a file without its data")
         job.check_file("published", OLD)
         job.check_refused("draft")
+
+
+@test(up=False)
+def a_refusal_that_cannot_be_recorded_stops_the_mount(c):
+    """The table of errors has 128 entries."""
+    names = ["file%d" % number for number in range(70)]
+    with failovers.scene(early_changes.up(c)) as s:
+        for is_full in False, True:
+            with stranded(s, lambda job: [job.overwrite(name, b"late") for name in names]) as job:
+                for name in names:
+                    write(job.there(name), b"other")
+            if not is_full:
+                job.check_refused(*names)
+        wait_until(lambda: {"changes_lost", "mount_stopped"} <= set(outages.reasons(c, s.victim)), 20, "the loss is reported")
+        for name in names:
+            job.check_fails("fsync", (os.fsync, job.fd(name)))
+            check(read(job.there(name)) == b"other56789", "a late write has changed " + name)
 
 
 # ---- fences
