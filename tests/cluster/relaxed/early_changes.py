@@ -69,6 +69,14 @@ def refused_paths(c, k):
     return {entry["path"].lstrip("/") for entry in c.status(k).get("refused", ())}
 
 
+def acknowledge_refusals(c, k):
+    """Before a service returns to a host that has refused its late changes. Its syncs would otherwise fail."""
+    if c.mount_options == "relaxed":
+        await_drained(c, k)
+        if refused_paths(c, k):
+            outages.paxfs(c, k, "ahead", "acknowledge")
+
+
 def perform(calls):
     """Each call is a tuple of a function and its arguments."""
     for function, *arguments in calls:

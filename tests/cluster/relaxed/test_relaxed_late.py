@@ -230,8 +230,8 @@ def a_host_that_loses_power_loses_only_a_suffix(c):
     with scene(c) as s:
         with stranded(s, prepare) as job:
             c.kill(s.victim)
+            end_generation(job) # the kernel would otherwise still deliver the data of the closed sockets
         job.service.end()
-        end_generation(job)
         c.start(s.victim)
         job.check_file("log", OLD + b"synced")
         Job(s).await_early()
@@ -272,11 +272,13 @@ def local_reads_never_miss_a_change_that_is_written_late(c):
     with scene(c) as s:
         with stranded(s, prepare) as job:
             end_generation(job)
+            before = late_count(c, s.victim)
             job.reader.begin(read_repeatedly, job.readers_fd, len(LOG), 500)
             s.witness.begin(read, job.here("log"))
         found = job.reader.result() | {(s.witness.result(), len(LOG))}
         check(found == {(LOG, len(LOG))}, "the sizes were %s, not %d" % ({(len(data), size) for data, size in found}, len(LOG)))
-        check(late_count(c, s.victim) == QUEUE, "%d changes were late" % late_count(c, s.victim))
+        count = late_count(c, s.victim) - before
+        check(count == QUEUE, "%d changes were late" % count)
 
 
 @test(up=False)

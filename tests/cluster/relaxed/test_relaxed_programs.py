@@ -126,7 +126,5 @@ def relaxed_mounts_behave_like_a_local_disk(c):
 
 @test(up=False, limit=600)
 def sqlite_loses_no_commit_on_relaxed_mounts(c):
-    mount_with = c.mount_with
-    c.mount_with = lambda k, _: mount_with(k, "relaxed") # after a fence
     TESTS["sqlite_random.commits_survive_faults_with_write_behind"](early_changes.up(c))
     check(early_total(c), "no change was early")
