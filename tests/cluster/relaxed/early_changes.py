@@ -5,7 +5,7 @@ miss that interval, so it prepares a new directory and tries again.
 
 The files are open in a Process of services.py. Each command that the test starts would inherit and close a descriptor
 of the test's own process."""
-import contextlib, errno, os
+import contextlib, errno, os, signal
 
 import failovers, outages
 from file_changes import read
@@ -184,6 +184,13 @@ def stranded(s, prepare, parent=""):
 def end_generation(job):
     """Another host reads the directory of a job that is cut off. The job's early changes can then only be late."""
     os.listdir(job.there())
+
+
+def kill_daemon(c, k):
+    """Unlike outages.crash_daemon(), this does not wait until the next daemon has started completely."""
+    daemon = c.pid(k)
+    os.kill(daemon, signal.SIGKILL)
+    wait_until(lambda: c.pid(k) not in (None, daemon), 20, "the next daemon of n%d runs" % k)
 
 
 def lines(count, size=0):

@@ -158,9 +158,7 @@ def a_daemon_that_is_killed_during_late_writes_repeats_and_loses_nothing(c):
             end_generation(job)
             for _ in range(3):
                 kills += stop_during_late_writes(job, "log", len(LOG))
-                daemon = c.pid(s.victim)
-                os.kill(daemon, signal.SIGKILL)
-                wait_until(lambda: c.pid(s.victim) not in (None, daemon), 20, "the next daemon runs")
+                early_changes.kill_daemon(c, s.victim)
         check_log(job)
         rotate(s)
         return kills

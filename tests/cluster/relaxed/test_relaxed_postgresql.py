@@ -77,13 +77,13 @@ class Database(Server):
         return commits
 
 
-def kill_daemon(c, k):
+def crash_daemon(c, k):
     outages.crash_daemon(c, k)
     return contextlib.nullcontext()
 
 
 @contextlib.contextmanager
-def cut_and_kill_daemon(c, k):
+def cut_and_crash_daemon(c, k):
     with outages.cut(c, k):
         yield
         outages.crash_daemon(c, k)
@@ -111,7 +111,7 @@ def postgresql_loses_no_commit_when_its_writes_are_late(c):
     outages.need_takeover()
     outages.prepare(early_changes.up(c))
     k, counts = c.follower(), collections.Counter()
-    faults = seeds.Deck(random, (outages.cut, outages.pause, kill_daemon, cut_and_kill_daemon, cut_and_fill_quota))
+    faults = seeds.Deck(random, (outages.cut, outages.pause, crash_daemon, cut_and_crash_daemon, cut_and_fill_quota))
     db = Database(c, k)
     try:
         for _ in seeds.rounds(len(faults.cards) * (5 if harness.LONG else 1), counts, ["late changes"]):
@@ -119,7 +119,7 @@ def postgresql_loses_no_commit_when_its_writes_are_late(c):
             print(fault.__name__, flush=True)
             with db.load(may_fail=fault is cut_and_fill_quota):
                 wait_until(is_early, 30, "n%d replies early" % k)
-                before = 0 if fault in (kill_daemon, cut_and_kill_daemon) else late_count(c, k)
+                before = 0 if fault in (crash_daemon, cut_and_crash_daemon) else late_count(c, k)
                 with fault(c, k):
                     os.listdir(c.mnt(k % 3 + 1, "pg", "pg_wal")) # ends the generation
             counts["late changes"] += late_count(c, k) - before

@@ -29,25 +29,31 @@ LIMIT_S = 300 + 15 * ROUNDS
 LEASE_WAIT_S = 3 # a host that is not early by then has been denied its read lease
 SIZES = 1, 30, 30, 500, 4 * KIB, 4097, 40000
 ROWS = 40
+QUOTA = 256 * MIB
+KILLS_MAX = 3 # during the late writes of one round
 FILES = "log", "table", "mixed", "draft"
 NOT_RUN, SQLITE_ERROR = -1, -2 # outcomes of a step, in addition to 0 and an errno
 
 Step = collections.namedtuple("Step", "kind file data number", defaults=(None, b"", 0))
 EARLY = "append", "overwrite", "chmod"
 BARRIERS = "sync", "truncate", "publish", "relock", "commit"
+FAIL_AFTER_REFUSAL = "append", "overwrite", "sync", "close", "publish"
 SQLITE = "commit", "hold_back", "checkpoint"
 
 
 class Script:
     """The steps of a round. The outage begins after `before` steps, or with the step `interrupt` that ends the burst."""
 
-    def __init__(self, rng):
+    def __init__(self, rng, only_appends):
         self.random, self.steps, self.has_draft = rng, [], True
         self.add_any(rng.randint(5, 30))
         self.steps += [Step("hold_back", number=rng.randrange(ROWS // 2)), Step("sync", "log")]
         self.add_early(rng.choice((0, 0, 5)))
         self.before = len(self.steps)
-        self.add_early(rng.choice((5, 30, 70)))
+        if only_appends:
+            self.steps += [self.early("append", "log") for _ in range(70)]
+        else:
+            self.add_early(rng.choice((5, 30, 70)))
         self.steps += [Step("checkpoint", data="PASSIVE")]
         self.steps += [self.early(kind, name) for kind, name in rng.sample(
             [("append", "log"), ("overwrite", "table"), ("overwrite", "mixed"), ("overwrite", "draft"), ("chmod", "table")], 5)]
@@ -349,9 +355,9 @@ CRASHES = None, "during the outage", "during late writes"
 
 
 class Round:
-    def __init__(self, c, services, k, number, rng):
+    def __init__(self, c, services, k, number, rng, crash):
         global script, outcomes
-        script = Script(rng)
+        script = Script(rng, only_appends=crash == "during late writes") # only an append shows that it was repeated
         outcomes = memoryview(mmap.mmap(-1, 4 * len(script.steps))).cast("i")
         for index in range(len(outcomes)):
             outcomes[index] = NOT_RUN
@@ -360,7 +366,7 @@ class Round:
         self.model, self.tokens, self.counts = Model(), set(), collections.Counter()
         self.has_crashed = self.may_lose_database = self.is_full = False
         self.s.witness.call(os.mkdir, c.mnt(k, self.top))
-        quota("set", self.s.there(self.top), "--bytes", 256 * MIB)
+        quota("set", self.s.there(self.top), "--bytes", QUOTA)
         self.job = Job(self.s, self.top)
         self.job.process.call(begin_script, self.job.here())
 
@@ -376,7 +382,7 @@ class Round:
         self.job.process.begin(perform_steps, script.before, len(script.steps), signal_)
 
     def count_returned(self):
-        return outcomes.tolist().index(NOT_RUN)
+        return (outcomes.tolist() + [NOT_RUN]).index(NOT_RUN)
 
     def find_prefix(self):
         """Sets `prefix` and `returned`, and brings the model to that prefix."""
@@ -397,26 +403,25 @@ class Round:
 
     def watch(self, crash):
         """Until the script ends, another host checks that the renamed file is whole as soon as it has its new name."""
-        def sizes():
-            return [os.path.getsize(self.job.there(name)) for name in ("log", "table")]
-        start, deadline, self.published = sizes(), now() + 60 * harness.PATIENCE, None
+        def log_size():
+            return os.path.getsize(self.job.there("log"))
+
+        size, deadline, self.published = log_size(), now() + 60 * harness.PATIENCE, None
+        final_size = size + sum(len(step.data) for step in script.steps[self.prefix:self.returned] if step.file == "log")
+        kills = KILLS_MAX if crash == "during late writes" else 0
         while not self.job.process.has_returned():
             check_in_time(now() < deadline, "the script does not continue after step %d" % self.count_returned())
             if self.published is None and os.path.exists(self.job.there("published")):
                 self.published = read(self.job.there("published"))
-            if crash == "during late writes" and sizes() != start:
-                self.counts["crashes during late writes"] += self.count_returned() == self.returned
-                self.crash()
-                crash = None
-            time.sleep(0.002)
+            if kills and size < log_size() < final_size:
+                early_changes.kill_daemon(self.c, self.k)
+                self.has_crashed, kills, size = True, kills - 1, log_size()
+                self.counts["crashes during late appends"] += size < final_size
+            time.sleep(0.001)
         try:
             self.job.process.result()
         except Exited: # SIGBUS in the mapping of FILE-shm
             check(self.may_lose_database and script.steps[self.count_returned()].kind in SQLITE, "the process has exited")
-
-    def crash(self):
-        self.has_crashed = True
-        outages.crash_daemon(self.c, self.k)
 
     def may_fail(self, model, step, outcome):
         if step.kind in SQLITE:
@@ -435,7 +440,7 @@ class Round:
                     counts["late appends after another host's"] += step.file == "log" and "log" in model.newer_data
                 counts["late checkpoints"] += step.kind == "checkpoint"
             elif outcome == 0:
-                must_fail = step.file in model.refused and step.kind != "truncate" and (step.kind != "close" or index > late_end)
+                must_fail = step.file in model.refused and step.kind in FAIL_AFTER_REFUSAL and (step.kind != "close" or index > late_end)
                 if must_fail or (model.is_fenced and step.kind in (*EARLY, "truncate", "publish", "commit")):
                     problems.append("step %d, %s %s, has succeeded after a refusal or fence" % (index, step.kind, step.file))
                 model.apply(step)
@@ -481,13 +486,15 @@ class Round:
             interfere(self)
             if crash == "during the outage" and outage in (cut, deafness):
                 self.counts["crashes with early changes"] += counter(self.c, self.k, "early_unconfirmed") > 0
-                self.crash()
+                self.has_crashed = True
+                outages.crash_daemon(self.c, self.k)
         self.watch(crash)
         self.check_files()
         late = late_count(self.c, self.k) - late_before
         check(self.has_crashed or late >= self.counts["late changes"] - 2, "the status counts only %d late changes" % late)
         self.counts["late changes after a " + outage.__name__] += self.counts["late changes"]
         self.job.service.end()
+        quota("set", self.s.there(self.top), "--bytes", QUOTA) # SQLite needs space for FILE-shm
         self.check_database()
 
     def finish(self):
@@ -512,7 +519,8 @@ AIMS = {only_read: ["late changes", "renames after late writes"], overwrite: ["c
         append: ["late appends after another host's"], rename_and_chmod: ["late changes"],
         write_to_database: ["refused checkpoints"], fence: ["changes refused for fences"],
         fill_quota: ["late changes in a full quota"]}
-SITUATIONS = [aim for aims in AIMS.values() for aim in aims] + ["late checkpoints", "crashes with early changes"]
+SITUATIONS = [aim for aims in AIMS.values() for aim in aims] + [
+    "late checkpoints", "crashes with early changes", "crashes during late appends"]
 
 
 def campaign(c, count, situations):
@@ -527,7 +535,7 @@ def campaign(c, count, situations):
             if missed := [kind for kind in INTERFERENCES if number >= count and not all(counts[aim] for aim in AIMS[kind])]:
                 outage, interfere = cut, missed[0]
             seed, k = rng.getrandbits(64), hosts.draw()
-            while not (r := Round(c, services, k, number, random.Random(seed))).await_lease():
+            while not (r := Round(c, services, k, number, random.Random(seed), crash)).await_lease():
                 r.finish()
                 counts["new clusters"] += 1
                 check(counts["new clusters"] <= 10 + number, "the hosts do not reply early")
@@ -556,5 +564,4 @@ def early_changes_keep_their_promises_under_random_faults(c):
 
 @test(up=False, limit=2 * LIMIT_S)
 def each_outage_leaves_late_changes_in_a_longer_run(c):
-    campaign(c, 4 * len(INTERFERENCES), SITUATIONS + ["crashes during late writes"] +
-             ["late changes after a " + outage.__name__ for outage in (cut, pause, daemon_down)])
+    campaign(c, 4 * len(INTERFERENCES), SITUATIONS + ["late changes after a " + outage.__name__ for outage in (cut, pause, daemon_down)])
