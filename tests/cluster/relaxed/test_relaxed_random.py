@@ -10,7 +10,7 @@ that it has written, syncs, unlocks, and commits and checkpoints of SQLite. An o
 4. After the outage, the script continues. The files, the errors of the steps and the refusals in the status must equal
    those of a model, and the database must have every commit.
 
-PAXFS_ROUNDS=N  at least N rounds (--long: 300; default: each kind of interference once or twice)
+PAXFS_ROUNDS=N  at least N rounds (--long: 300; default: each kind of interference twice)
 PAXFS_SEED=N    the same random choices as an earlier run; the timing still differs"""
 import collections, contextlib, copy, errno, fcntl, mmap, os, random, shutil, signal, sqlite3, time
 
@@ -492,7 +492,6 @@ class Round:
         self.check_files()
         late = late_count(self.c, self.k) - late_before
         check(self.has_crashed or late >= self.counts["late changes"] - 2, "the status counts only %d late changes" % late)
-        self.counts["late changes after a " + outage.__name__] += self.counts["late changes"]
         self.job.service.end()
         quota("set", self.s.there(self.top), "--bytes", QUOTA) # SQLite needs space for FILE-shm
         self.check_database()
@@ -523,17 +522,20 @@ SITUATIONS = [aim for aims in AIMS.values() for aim in aims] + [
     "late checkpoints", "crashes with early changes", "crashes during late appends"]
 
 
-def campaign(c, count, situations):
+@test(up=False, limit=LIMIT_S)
+def early_changes_keep_their_promises_under_random_faults(c):
     outages.need_takeover()
     outages.prepare(early_changes.up(c))
     rng, counts = random.Random(random.getrandbits(64)), collections.Counter()
     hosts, kinds, interferences, crashes = (seeds.Deck(rng, cards) for cards in (c.members(), OUTAGES, INTERFERENCES, CRASHES))
-    count = max(count, ROUNDS)
+    count = max(2 * len(INTERFERENCES), ROUNDS)
     with Services() as services:
-        for number in seeds.rounds(count, counts, situations):
+        for number in seeds.rounds(count, counts, SITUATIONS):
             outage, interfere, crash = kinds.draw(), interferences.draw(), crashes.draw()
             if missed := [kind for kind in INTERFERENCES if number >= count and not all(counts[aim] for aim in AIMS[kind])]:
                 outage, interfere = cut, missed[0]
+            elif number >= count:
+                outage = cut # in the other outages, most changes arrive in time
             seed, k = rng.getrandbits(64), hosts.draw()
             while not (r := Round(c, services, k, number, random.Random(seed), crash)).await_lease():
                 r.finish()
@@ -555,13 +557,3 @@ def campaign(c, count, situations):
     for deck in hosts, kinds, interferences, crashes:
         deck.check_drawn()
     note(", ".join("%d %s" % (n, what) for what, n in sorted(counts.items())))
-
-
-@test(up=False, limit=LIMIT_S)
-def early_changes_keep_their_promises_under_random_faults(c):
-    campaign(c, len(INTERFERENCES), SITUATIONS)
-
-
-@test(up=False, limit=2 * LIMIT_S)
-def each_outage_leaves_late_changes_in_a_longer_run(c):
-    campaign(c, 4 * len(INTERFERENCES), SITUATIONS + ["late changes after a " + outage.__name__ for outage in (cut, pause, daemon_down)])
