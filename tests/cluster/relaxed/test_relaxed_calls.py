@@ -216,6 +216,7 @@ def close_exec_and_local_reads_do_not_wait_for_early_changes(c):
         with stranded(s, prepare) as job:
             count = counter(c, s.victim, "early_unconfirmed")
             check(count == metric(c, s.victim, "early_unconfirmed") == 2, "%d changes are unconfirmed" % count)
+            check(counter(c, s.victim, "buffered_oldest_ms") > 0, "recalls and snapshots would not wait for the changes")
         job.sync()
         job.check_file("file", b"new3456789end")
         job.check_refused()
