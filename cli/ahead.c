@@ -11,6 +11,7 @@
 #include "cli/common/changed.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
+#include "mount-helper/daemon.h"
 #include "rpc/render/render.h"
 
 static const char usage[] =
@@ -49,6 +50,17 @@ static int change(const char *state_dir, const char *value, print_value *print)
     return EXIT_FINE;
 }
 
+static void mention_relaxed(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    if (admin_get_bool(admin_get(&status.result, "mount"), "relaxed", false) &&
+        admin_get_bool(admin_get(&status.result, "ahead"), "on", false))
+        puts("But with the option relaxed, a crash of this host can lose its last unsynced writes.");
+    admin_response_deinit(&status);
+}
+
 int command_ahead(int argc, char **argv)
 {
     const char *given = NULL;
@@ -72,5 +84,8 @@ int command_ahead(int argc, char **argv)
     if (set)
         return change(state_dir, arguments_switch(set), print);
     asking_catch_up_or_warn(state_dir);
-    return asking_print(state_dir, "ahead", NULL, print);
+    int code = asking_print(state_dir, "ahead", NULL, print);
+    if (code == 0 && !as_json)
+        mention_relaxed(state_dir);
+    return code;
 }

@@ -13,6 +13,7 @@
 #include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "cli/common/asking.h"
+#include "cli/common/can_stop.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/report.h"
@@ -190,6 +191,8 @@ int command_restart(int argc, char **argv)
     asking_warn_of_one_copy(state_dir);
     bool has_worked = reports_working(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED, is_mount_kept;
+    if (!was_mounted)
+        can_stop_warn_of_early_changes(state_dir);
     if (!restart_with_holder(state_dir, &is_mount_kept))
         return RESTART_FAILED;
     bool has_lost_mount = was_mounted && !is_mount_kept;

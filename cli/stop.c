@@ -63,12 +63,7 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_bool(admin_get(&status.result, "membership"), "is_needed", false))
         complain("warning: the other hosts have no proved quorum without this host, so their calls "
                  "may wait until you start it again");
-    const msgpack_object *ahead = admin_get(&status.result, "ahead");
-    if (admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
-        complain("warning: with the option relaxed, writes have returned that no majority has "
-                 "confirmed, and they can be lost; after the next start, look for the events "
-                 "write_refused in the daemon's log");
-    if (admin_get_u64(ahead, "buffered_bytes", 0) > 0)
+    if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
     warn_of_closed_port(&status.result);
@@ -99,6 +94,7 @@ int command_stop(int argc, char **argv)
     bool is_starting = !daemon_await_takeover(state_dir, starting, sizeof starting);
     asking_warn_of_one_copy(state_dir);
     can_stop_warn_of_refusals(state_dir);
+    can_stop_warn_of_early_changes(state_dir);
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */

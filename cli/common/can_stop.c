@@ -78,3 +78,15 @@ void can_stop_warn_of_refusals(const char *state_dir)
     }
     admin_response_deinit(&status);
 }
+
+void can_stop_warn_of_early_changes(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    if (admin_get_u64(admin_get(&status.result, "ahead"), "early_unconfirmed", 0) > 0)
+        complain("warning: with the option relaxed, writes have returned that no majority has "
+                 "confirmed, and they can be lost; after the next start, look for the events "
+                 "write_refused in the daemon's log");
+    admin_response_deinit(&status);
+}

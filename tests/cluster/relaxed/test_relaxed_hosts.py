@@ -10,6 +10,7 @@ from host_clusters import by_role, root_of, slow_down
 from hosts import Host, Network
 from releases import LAST, LEVEL, Installation, await_level_begun, finish, level, released_programs
 from services import Services
+from unconfirmed import LEASE_S, Call
 
 
 class UnfinishedHost(Host):
@@ -53,6 +54,57 @@ def reads_snapshots_and_backups_include_early_writes_at_10_mbit(c):
             writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
             for observe in seen_by_snapshot, seen_by_backup, seen_by_read:
                 wait_until(lambda: check_observer(writer, hosts[2], observe, next(names)), 20, "writes are early")
+
+
+def strand_file(network, writer, observer, name):
+    """Closes a file of 3 MiB, which its host must then write late over a slow link. Returns False if the host's lease
+    has ended before all writes had returned."""
+    def fill():
+        for _ in range(96):
+            os.write(fd, os.urandom(32 * KIB))
+        os.close(fd)
+
+    def is_early():
+        before = writer.status()["ahead"]["early_changes"]
+        writer.run("seq 10000 >/srv/shared/%s/other" % name)
+        return writer.status()["ahead"]["early_changes"] > before
+
+    writer.run("mkdir /srv/shared/" + name)
+    wait_until(is_early, 60, "writes are early")
+    fd = os.open("%s/srv/shared/%s/file" % (root_of(writer), name), os.O_WRONLY | os.O_CREAT)
+    os.fsync(fd)
+    network.plug(writer, False)
+    call = Call("the writes", fill)
+    call.thread.join(2 * LEASE_S)
+    is_stranded = call.has_returned()
+    if is_stranded:
+        check(read("%s/srv/shared/%s/file" % (root_of(observer), name)) == b"", "a write has passed the cut")
+        slow_down(writer, 10)
+    network.plug(writer, True)
+    call.result()
+    return is_stranded
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def snapshots_and_close_events_follow_the_late_writes(c):
+    names = ("d%d" % number for number in range(5))
+    with Network(c, 3, UnfinishedHost) as network:
+        observer, writer, _ = by_role(network)
+        wait_until(lambda: writer.status()["membership"]["level"] == LEVEL + 1, 20, "the feature level")
+        writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
+        observer.run("paxfs notify on")
+        observer.run("inotifywait -mr -e close_write --format %w%f /srv/shared </dev/null 2>/dev/null | "
+                     "while read path; do stat -c '%n %s' $path; done >/tmp/closed 2>&1 &")
+        name = next((name for name in names if strand_file(network, writer, observer, name)), None)
+        check(name, "the writes were never early")
+        wait_until(lambda: writer.status()["ahead"]["late_changes"] > 2, 60, "the late writes begin")
+        size = len(read("%s%s/%s/file" % (root_of(observer), seen_by_snapshot(observer, "late"), name)))
+        check(size == 3 * MIB, "the snapshot has %d bytes" % size)
+
+        def closes():
+            return [line for line in read(root_of(observer) + "/tmp/closed").decode().splitlines() if name + "/file" in line]
+        lines = wait_until(closes, 30, "the close event")
+        check(lines[0].endswith(" %d" % (3 * MIB)), "the file was incomplete at its close event: %s" % lines)
 
 
 @test(up=False, limit=240)

@@ -196,6 +196,19 @@ def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
 
 
 @test(up=False)
+def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        check("with the option relaxed" in paxfs(c, 1, "ahead").output, "paxfs ahead promises too much")
+        check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
+        run(PAXFS, "umount", c.mnt(1))
+        wait_until(lambda: c.status(1)["mount"] is None, 20, "n1 has no mount")
+        output = paxfs(c, 1, "restart", expect=None).output
+        check("with the option relaxed" in output, output)
+    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+
+
+@test(up=False)
 def an_unmount_and_a_stop_repeat_the_report_of_a_refusal(c):
     up(c.with_options("relaxed"))
     with stranded(c, 1) as name:

@@ -155,6 +155,29 @@ def a_late_change_of_attributes_does_not_undo_a_newer_one(c):
 
 
 @test(up=False)
+def a_refused_change_of_attributes_does_not_discard_the_later_writes(c):
+    def prepare(job):
+        return [job.chmod("file", 0o666), job.overwrite("file", b"late"), job.append("file", b"last")]
+
+    with scene(c) as s:
+        with stranded(s, prepare) as job:
+            os.chmod(job.there("file"), 0o600)
+        job.sync()
+        job.check_file("file", b"late456789last")
+        job.check_refused("file")
+
+
+@test(up=False)
+def the_refused_writes_of_a_deleted_file_are_logged_once(c):
+    with scene(c) as s:
+        with stranded(s, lambda job: [job.overwrite("file", b"late")] * 20) as job:
+            write(job.there("file"), b"other")
+            os.unlink(job.there("file"))
+        await_drained(c, s.victim)
+        check(c.log(s.victim).count("event=write_refused") == 1, c.log(s.victim))
+
+
+@test(up=False)
 def a_late_write_does_not_change_the_file_that_has_replaced_its_own(c):
     with scene(c) as s:
         with stranded(s, lambda job: [job.overwrite(name, b"late") for name in ("replaced", "removed", "kept")]) as job:
@@ -178,7 +201,7 @@ def check_report(job, name):
     job.check_fails("a later write", job.overwrite(name, b"later"), errno.ESTALE)
     job.check_fails("a later append", job.append(name, b"later"), errno.ESTALE)
     job.check_fails("fsync", (os.fsync, job.fd(name)), errno.ESTALE)
-    for call in (fsync, path), (os.rename, path, path + ".new"), (os.link, path, path + ".new"):
+    for call in (os.rename, path, path + ".new"), (os.link, path, path + ".new"):
         check(s.witness.errno(*call), "%s by another service succeeds" % call[0].__name__)
     text = outages.paxfs(s.c, s.victim, "status", expect=None).output
     check(os.path.join(job.directory, name) in text, "the status does not name the file: " + text)
@@ -217,6 +240,21 @@ def a_refusal_is_reported_across_restarts_until_it_is_acknowledged(c):
         outages.paxfs(c, s.victim, "ahead", "acknowledge")
         check_usable(job, "file")
         job.check_file("published", b"other56789more")
+
+
+@test(up=False)
+def a_refusal_fails_the_syncs_of_one_further_descriptor(c):
+    """A database that returns to this host after a failover must be able to start."""
+    outages.need_takeover()
+    with scene(c) as s:
+        job = refused_job(s)
+        job.check_fails("fsync", (os.fsync, job.fd("file")), errno.ESTALE)
+        first = s.witness.call(os.open, job.here("file"), os.O_RDONLY)
+        for interrupt in lambda: None, s.crash_daemon:
+            interrupt()
+            check(s.witness.errno(os.fsync, first) == errno.ESTALE, "the first new descriptor has no error")
+            s.witness.call(fsync, job.here("file"))
+        check_report(job, "file")
 
 
 @test(up=False)
