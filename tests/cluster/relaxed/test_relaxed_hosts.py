@@ -86,25 +86,17 @@ def strand_file(network, writer, observer, name):
 
 
 @test(nodes=1, up=False, verify=False, alone=True, limit=240)
-def snapshots_and_close_events_follow_the_late_writes(c):
+def a_snapshot_waits_for_the_late_writes_of_another_host(c):
     names = ("d%d" % number for number in range(5))
     with Network(c, 3, UnfinishedHost) as network:
         observer, writer, _ = by_role(network)
         wait_until(lambda: writer.status()["membership"]["level"] == LEVEL + 1, 20, "the feature level")
         writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
-        observer.run("paxfs notify on")
-        observer.run("inotifywait -mr -e close_write --format %w%f /srv/shared </dev/null 2>/dev/null | "
-                     "while read path; do stat -c '%n %s' $path; done >/tmp/closed 2>&1 &")
         name = next((name for name in names if strand_file(network, writer, observer, name)), None)
         check(name, "the writes were never early")
         wait_until(lambda: writer.status()["ahead"]["late_changes"] > 2, 60, "the late writes begin")
         size = len(read("%s%s/%s/file" % (root_of(observer), seen_by_snapshot(observer, "late"), name)))
         check(size == 3 * MIB, "the snapshot has %d bytes" % size)
-
-        def closes():
-            return [line for line in read(root_of(observer) + "/tmp/closed").decode().splitlines() if name + "/file" in line]
-        lines = wait_until(closes, 30, "the close event")
-        check(lines[0].endswith(" %d" % (3 * MIB)), "the file was incomplete at its close event: %s" % lines)
 
 
 @test(up=False, limit=240)

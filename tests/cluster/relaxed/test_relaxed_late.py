@@ -1,7 +1,7 @@
 """Early changes that an outage interrupts are written late, in order and exactly once."""
-import errno, fcntl, os, shutil, signal, time
+import contextlib, errno, fcntl, os, shutil, signal, time
 
-import early_changes, failovers, light_member, outages
+import early_changes, failovers, inotify, light_member, outages
 from early_changes import OLD, Job, await_drained, counter, end_generation, late_count, lines, rotate, scene, stranded
 from file_changes import read
 from files import KIB, MIB, mode_of, write
@@ -383,3 +383,23 @@ def a_filesystem_that_has_filled_up_refuses_no_late_write(c):
             end_generation(job)
             fill_completely(s.there("ballast"))
         check_large_appends(job)
+
+
+@test(up=False)
+def the_close_event_of_a_file_follows_its_late_writes(c):
+    """A consumer on another host may take the file at that event. The writes to another file delay the late one."""
+    def prepare(job):
+        return [job.append("first", b"late")] * 100 + [job.overwrite("file", b"late"), (os.close, job.fd("file"))]
+
+    with scene(c) as s:
+        s.victim, s.other, s.third = 2, 1, 3
+        inotify.notify(c, "on")
+        inotify.await_active(c)
+        with contextlib.ExitStack() as stack:
+            with stranded(s, prepare) as job:
+                end_generation(job)
+                watch = stack.enter_context(inotify.Watch(job.there()))
+            job.sync()
+            events = [mask for mask, name in inotify.drain(c, watch) if name == "file"]
+        check(events[-1:] == [inotify.CLOSE_WRITE] and events.count(inotify.CLOSE_WRITE) == 1, "the events are %s" % events)
+        job.check_file("file", b"late456789")
