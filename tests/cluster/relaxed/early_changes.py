@@ -70,7 +70,7 @@ def refused_paths(c, k):
 
 
 def acknowledge_refusals(c, k):
-    """Before a service returns to a host that has refused its late changes. Its syncs would otherwise fail."""
+    """Before a service returns to a host that has refused its late changes. One of its syncs would otherwise fail."""
     if c.mount_options == "relaxed":
         await_drained(c, k)
         if refused_paths(c, k):

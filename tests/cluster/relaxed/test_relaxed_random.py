@@ -219,6 +219,7 @@ class Model:
         self.data, self.modes = {name: bytearray(OLD) for name in FILES}, dict.fromkeys(FILES, MODE)
         self.names = {name: name for name in FILES}
         self.newer_data, self.newer_mode, self.refused, self.is_fenced = set(), set(), set(), False
+        self.incomplete = set() # the files with a refused write
 
     def apply(self, step):
         data = self.data.get(step.file)
@@ -237,11 +238,13 @@ class Model:
     def apply_late(self, step):
         """Returns whether the step has taken effect."""
         overtaken = {"append": set(), "overwrite": self.newer_data, "chmod": self.newer_data | self.newer_mode}[step.kind]
-        if self.is_fenced or step.file in overtaken:
-            self.refused.add(step.file)
-        if step.file not in self.refused:
+        if not self.is_fenced and step.file not in overtaken | self.incomplete:
             self.apply(step)
-        return step.file not in self.refused
+            return True
+        self.refused.add(step.file)
+        if step.kind != "chmod":
+            self.incomplete.add(step.file)
+        return False
 
     def files(self):
         return {self.names[name]: (bytes(self.data[name]), self.modes[name]) for name in FILES}
