@@ -1,5 +1,5 @@
 """A late change never overwrites newer data and never passes a fence. Its refusal is never silent."""
-import errno, fcntl, os
+import contextlib, errno, fcntl, os
 
 import early_changes, failovers, outages, sqlite_programs
 from early_changes import MODE, OLD, Job, await_drained, end_generation, late_count, scene, stranded
@@ -432,7 +432,7 @@ def check_database(job, path):
 def reset_wal(job):
     """Each of these steps would discard the frames that the old instance believes to be in the main file."""
     for statement in "PRAGMA wal_checkpoint(PASSIVE)", "INSERT INTO imported VALUES (1)", "PRAGMA wal_checkpoint(TRUNCATE)":
-        if not job.process.has_exited():
+        with contextlib.suppress(ConnectionError): # SIGBUS in the mapping of FILE-shm has ended the process
             job.writer.succeeds(statement)
     job.reader.close()
     job.writer.close()
