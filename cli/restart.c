@@ -191,8 +191,11 @@ int command_restart(int argc, char **argv)
     asking_warn_of_one_copy(state_dir);
     bool has_worked = reports_working(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED, is_mount_kept;
-    if (!was_mounted)
-        can_stop_warn_of_early_changes(state_dir);
+    struct admin_response status;
+    if (!was_mounted && daemon_status(state_dir, &status) == 0) {
+        can_stop_warn_of_early_changes(&status.result);
+        admin_response_deinit(&status);
+    }
     if (!restart_with_holder(state_dir, &is_mount_kept))
         return RESTART_FAILED;
     bool has_lost_mount = was_mounted && !is_mount_kept;

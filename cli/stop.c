@@ -66,6 +66,7 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
+    can_stop_warn_of_early_changes(&status.result);
     warn_of_closed_port(&status.result);
     admin_response_deinit(&status);
 }
@@ -93,8 +94,6 @@ int command_stop(int argc, char **argv)
     char starting[256];
     bool is_starting = !daemon_await_takeover(state_dir, starting, sizeof starting);
     asking_warn_of_one_copy(state_dir);
-    can_stop_warn_of_refusals(state_dir);
-    can_stop_warn_of_early_changes(state_dir);
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */

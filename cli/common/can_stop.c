@@ -11,6 +11,7 @@
 #include "rpc/render/render.h"
 
 enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
+enum { EARLY_AGE_MS = 100 }; /* a host with a quorum sends its early changes sooner */
 
 /* Without a reply, the status shows the cause. */
 static void send_request(const char *state_dir, const char *method)
@@ -61,32 +62,36 @@ void can_stop_print(FILE *out, const msgpack_object *status)
     }
 }
 
-void can_stop_warn_of_refusals(const char *state_dir)
+static void warn_of_refusals(const msgpack_object *status)
 {
     char code[32], text[512];
-    struct admin_response status;
-    if (daemon_status(state_dir, &status) < 0)
+    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
+    if (admin_get_u64(admin_get(status, "ahead"), "refused_late_files", 0) == 0)
         return;
-    const msgpack_object *mount = admin_get(&status.result, "mount");
-    const msgpack_object_array *reasons = admin_get_array(&status.result, "reasons");
-    bool may_be_relaxed = admin_get_bool(mount, "relaxed", true); /* also without a mount */
-    for (uint32_t i = 0; may_be_relaxed && i < reasons->size; i++) {
+    for (uint32_t i = 0; i < reasons->size; i++) {
         admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
         if (strcmp(code, "write_refused") == 0)
             complain("warning: %s. Check the files of the events write_refused in the daemon's log",
                      admin_get_text(&reasons->ptr[i], "text", text, sizeof text, ""));
     }
-    admin_response_deinit(&status);
 }
 
-void can_stop_warn_of_early_changes(const char *state_dir)
+void can_stop_warn_of_refusals(const char *state_dir)
 {
     struct admin_response status;
     if (daemon_status(state_dir, &status) < 0)
         return;
-    if (admin_get_u64(admin_get(&status.result, "ahead"), "early_unconfirmed", 0) > 0)
+    warn_of_refusals(&status.result);
+    admin_response_deinit(&status);
+}
+
+void can_stop_warn_of_early_changes(const msgpack_object *status)
+{
+    const msgpack_object *ahead = admin_get(status, "ahead");
+    warn_of_refusals(status);
+    if (admin_get_u64(ahead, "early_unconfirmed", 0) > 0 &&
+        admin_get_u64(ahead, "buffered_oldest_ms", 0) > EARLY_AGE_MS)
         complain("warning: with the option relaxed, writes have returned that no majority has "
                  "confirmed, and they can be lost; after the next start, look for the events "
                  "write_refused in the daemon's log");
-    admin_response_deinit(&status);
 }

@@ -16,7 +16,7 @@ void can_stop_print(FILE *out, const msgpack_object *status);
  * `relaxed`, the program that made them may have received no error. */
 void can_stop_warn_of_refusals(const char *state_dir);
 /* The daemon is about to exit without passing a mount to the next one, which then cannot write its
- * early changes late. */
-void can_stop_warn_of_early_changes(const char *state_dir);
+ * early changes late. Also repeats that report. */
+void can_stop_warn_of_early_changes(const msgpack_object *status);
 
 #endif

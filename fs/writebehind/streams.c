@@ -126,7 +126,7 @@ struct streams *streams_new(struct streams_memory *shared)
             undo_unfinished_write(s, &s->memory->buffers[i]);
     FOR_EACH_STREAM(s, t)
     {
-        if (t->call % 2 == 1)
+        if (t->handle != LATE_HANDLE && t->call % 2 == 1)
             t->call = 0;
     }
     s->last = s->memory->last;
@@ -345,9 +345,10 @@ int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle)
     {
         if (t->ino != ino || !has_file_error(t))
             continue;
-        if (t->handle == LATE_HANDLE && t->told_handle == 0)
+        bool is_fenced = t->handle == LATE_HANDLE && t->error == EIO;
+        if (is_fenced && t->told_handle == 0)
             t->told_handle = handle;
-        if (t->handle != LATE_HANDLE || t->told_handle == handle)
+        if (!is_fenced || t->told_handle == handle)
             return t->error;
     }
     return 0;
@@ -442,7 +443,7 @@ uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STR
     FOR_EACH_STREAM(s, t)
     {
         if (has_file_error(t))
-            list[count++] = (struct stream_refusal){t->ino, t->error};
+            list[count++] = (struct stream_refusal){t->ino, t->error, t->handle == LATE_HANDLE};
     }
     return count;
 }

@@ -107,8 +107,9 @@ int streams_handle_error(struct streams *s, uint64_t handle);
 /* The same, but also for a late change of @ino. @ino is 0 unless @handle is open for writing. */
 int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle);
 int streams_file_error(struct streams *s, uint64_t ino);
-/* The same for an fsync through @handle. A late change fails only the first descriptor that asks,
- * as a failed writeback does on Linux, so that a database can be started again after a failover. */
+/* The same for an fsync through @handle. A late change that a fence has refused fails only the
+ * first descriptor that asks, as a failed writeback does on Linux. Its writer has to exit anyway,
+ * and the next instance of that service must be able to run. */
 int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle);
 /* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
 void streams_fail_core(struct streams *s, uint64_t handle);
@@ -131,6 +132,7 @@ uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot);
 struct stream_refusal {
     uint64_t ino;
     int error;
+    bool is_late; /* a late change was refused, and not a buffer */
 };
 /* Lists the files with an error, and returns their number. */
 uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STREAM_ENTRIES_MAX]);

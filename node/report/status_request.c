@@ -40,7 +40,7 @@ static void pack_refusal(struct buffer *b, const struct host *h, const struct st
     size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "inode", r->ino);
     pack_key_name(b, "path", rc == 0 ? path : "");
-    pack_key_text(b, "cause", remedy_refusal_cause(r->error));
+    pack_key_text(b, "cause", r->is_late ? remedy_refusal_cause(r->error) : strerror(r->error));
     pack_end_map(b, map);
 }
 

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/level.h"
@@ -17,12 +18,23 @@ bool writebehind_report_is_stopped(const struct host *h)
     return h->mount.frontend && writebehind_is_stopped(h->writebehind);
 }
 
-void writebehind_report_add_reason(const struct host *h, struct health *health)
+static void add_refused_buffer(struct health *health, const struct stream_refusal *first,
+                               uint32_t count)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
-    if (count == 0)
-        return;
+    struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "write_refused",
+                                         "remove or rewrite the files that root's status lists as "
+                                         "REFUSED; to keep them as they are, run %s",
+                                         COMMAND("ahead acknowledge"));
+    snprintf(r->text, sizeof r->text,
+             "the file with inode %" PRIu64 " lacks its end, because buffered writes were refused "
+             "(%s); affected files: %" PRIu32,
+             first->ino, strerror(first->error), count);
+}
+
+/* The file may have another host's newer data, so the remedy begins with a check. */
+static void add_refused_change(struct health *health, const struct stream_refusal *first,
+                               uint32_t count)
+{
     struct reason *r = health_add_reason(
         health, IMPACT_DEGRADED, "write_refused",
         "check the files that root's status lists as REFUSED, and remove or rewrite the incomplete "
@@ -31,7 +43,25 @@ void writebehind_report_add_reason(const struct host *h, struct health *health)
     snprintf(r->text, sizeof r->text,
              "the file with inode %" PRIu64 " lacks changes that had returned on this host, and "
              "were then refused (%s); affected files: %" PRIu32,
-             list[0].ino, remedy_refusal_cause(list[0].error), count);
+             first->ino, remedy_refusal_cause(first->error), count);
+}
+
+void writebehind_report_add_reason(const struct host *h, struct health *health)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
+    if (count > 0)
+        (list[0].is_late ? add_refused_change : add_refused_buffer)(health, list, count);
+}
+
+static void pack_refusals(struct buffer *b, const struct host *h)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list), late = 0;
+    for (uint32_t i = 0; i < count; i++)
+        late += list[i].is_late;
+    pack_key_u64(b, "refused_files", count);
+    pack_key_u64(b, "refused_late_files", late);
 }
 
 static void pack_losses(struct buffer *b, const struct sources *s)
@@ -92,9 +122,7 @@ void writebehind_report_pack(struct buffer *b, const struct sources *s)
     /* Rounded up, because other hosts rely on it (node/writebehind/buffer_inquiry.h). */
     pack_key_u64(b, "buffered_oldest_ms",
                  v.oldest_buffer_ns ? (clock_now_ns() - v.oldest_buffer_ns) / NS_PER_MS + 1 : 0);
-    pack_key_u64(b, "refused_files",
-                 streams_list_refusals(writebehind_streams(h->writebehind),
-                                       (struct stream_refusal[STREAM_ENTRIES_MAX]){0}));
+    pack_refusals(b, s->host);
     pack_losses(b, s);
     pack_end_map(b, map);
 }

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -344,19 +345,29 @@ static enum stream_verdict collect(struct writebehind *w, struct request *r)
 
 /* ---- other requests ---- */
 
-/* A program that ignores the result of close() must not publish an incomplete file. */
-static uint64_t published_by(struct store *store, const struct request *r)
+static int error_of_name(struct writebehind *w, uint64_t parent, const char *name, size_t size)
 {
-    struct fs_command c;
     struct store_reader *reader;
     struct fs_attr attr;
+    if (store_look(w->edges.store, &reader) < 0)
+        return 0;
+    int rc = store_lookup(reader, parent, name, size, &attr);
+    store_look_end(reader);
+    return rc == 0 ? streams_file_error(w->streams.table, attr.ino) : 0;
+}
+
+/* A program that ignores the result of close() must not publish an incomplete file. */
+static int publishing_error(struct writebehind *w, const struct request *r)
+{
+    struct fs_command c;
     if (fs_command_decode(r->bytes, r->size, &c) < 0)
         return 0;
-    if (c.op != FS_RENAME || store_look(store, &reader) < 0)
-        return c.op == FS_LINK ? c.ino : 0;
-    int rc = store_lookup(reader, c.parent, c.name, c.name_size, &attr);
-    store_look_end(reader);
-    return rc == 0 ? attr.ino : 0;
+    if (c.op != FS_RENAME)
+        return c.op == FS_LINK ? streams_file_error(w->streams.table, c.ino) : 0;
+    int error = error_of_name(w, c.parent, c.name, c.name_size);
+    if (error == 0 && (c.flags & RENAME_EXCHANGE))
+        error = error_of_name(w, c.new_parent, c.new_name, c.new_name_size);
+    return error;
 }
 
 bool writebehind_fails(struct writebehind *w, struct request *r)
@@ -366,7 +377,7 @@ bool writebehind_fails(struct writebehind *w, struct request *r)
         return false;
     int error = streams_descriptor_error(table, r->stream.ino, r->stream.handle);
     if (error == 0)
-        error = r->bytes ? streams_file_error(table, published_by(w->edges.store, r))
+        error = r->bytes ? publishing_error(w, r)
                          : streams_fsync_error(table, r->synced_ino, r->stream.handle);
     r->passing.outcome = (struct fs_outcome){.error = error};
     return error != 0;

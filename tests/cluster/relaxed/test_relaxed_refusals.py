@@ -11,6 +11,8 @@ from reports import metric
 from sqlite_programs import Program
 from unconfirmed import fsync
 
+AT_FDCWD, RENAME_EXCHANGE = -100, 2
+
 
 def overwrite_and_sync(path, data):
     write(path, data)
@@ -195,13 +197,18 @@ def a_late_write_does_not_change_the_file_that_has_replaced_its_own(c):
 
 # ---- the report
 
+def exchange(a, b):
+    checked(libc.renameat2(AT_FDCWD, os.fsencode(a), AT_FDCWD, os.fsencode(b), RENAME_EXCHANGE))
+
+
 def check_report(job, name):
     s, path = job.s, job.here(name)
     job.check_refused(name)
     job.check_fails("a later write", job.overwrite(name, b"later"), errno.ESTALE)
     job.check_fails("a later append", job.append(name, b"later"), errno.ESTALE)
     job.check_fails("fsync", (os.fsync, job.fd(name)), errno.ESTALE)
-    for call in (os.rename, path, path + ".new"), (os.link, path, path + ".new"):
+    for call in ((fsync, path), (os.rename, path, path + ".new"), (os.link, path, path + ".new"),
+                 (exchange, job.here("probe"), path)):
         check(s.witness.errno(*call), "%s by another service succeeds" % call[0].__name__)
     text = outages.paxfs(s.c, s.victim, "status", expect=None).output
     check(os.path.join(job.directory, name) in text, "the status does not name the file: " + text)
@@ -240,21 +247,6 @@ def a_refusal_is_reported_across_restarts_until_it_is_acknowledged(c):
         outages.paxfs(c, s.victim, "ahead", "acknowledge")
         check_usable(job, "file")
         job.check_file("published", b"other56789more")
-
-
-@test(up=False)
-def a_refusal_fails_the_syncs_of_one_further_descriptor(c):
-    """A database that returns to this host after a failover must be able to start."""
-    outages.need_takeover()
-    with scene(c) as s:
-        job = refused_job(s)
-        job.check_fails("fsync", (os.fsync, job.fd("file")), errno.ESTALE)
-        first = s.witness.call(os.open, job.here("file"), os.O_RDONLY)
-        for interrupt in lambda: None, s.crash_daemon:
-            interrupt()
-            check(s.witness.errno(os.fsync, first) == errno.ESTALE, "the first new descriptor has no error")
-            s.witness.call(fsync, job.here("file"))
-        check_report(job, "file")
 
 
 @test(up=False)
@@ -329,6 +321,20 @@ def check_service_fence(s, meanwhile):
     check_unchanged(job)
     job.check_refused(*FENCED)
     return job
+
+
+@test(up=False)
+def a_refusal_by_a_fence_fails_the_syncs_of_one_further_descriptor(c):
+    """A database that returns to this host after a failover must be able to start."""
+    outages.need_takeover()
+    with scene(c) as s:
+        path = check_service_fence(s, lambda job: job.service.kill()).here(FENCED[0])
+        first = s.witness.call(os.open, path, os.O_RDONLY | os.O_DSYNC)
+        for interrupt in lambda: None, s.crash_daemon:
+            check(s.witness.errno(os.fsync, first) == errno.EIO, "the first new descriptor has no error")
+            interrupt()
+            s.witness.call(fsync, path)
+        check(s.witness.errno(os.rename, path, path + ".new") == errno.EIO, "the file can be renamed")
 
 
 @test(up=False)
