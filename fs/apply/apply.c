@@ -142,6 +142,8 @@ static int check_and_perform(struct apply *a)
         rc = apply_check_handle(a);
     if (rc == 0)
         rc = apply_quota_check_owner(a);
+    if (rc == 0 && a->c->late.generation)
+        rc = apply_late_check(a);
     if (rc)
         return rc;
     bool is_known = a->c->op < ARRAY_COUNT(operations) && operations[a->c->op];

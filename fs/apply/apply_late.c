@@ -32,18 +32,23 @@ static int perform_without_capacity(struct apply *a, int (*perform)(struct apply
     return rc;
 }
 
-int apply_late(struct apply *a, int (*perform)(struct apply *a))
+int apply_late_check(struct apply *a)
 {
     struct inode inode;
-    struct host_term *t = find_turn(a, a->c->late.generation, a->c->late.number);
-    if (!t)
-        return EALREADY;
     int rc = apply_inode(a, a->c->ino, &inode);
     if (rc)
         return rc;
     if (!inode_is_file(&inode)) /* only files record their changes */
         return EINVAL;
-    rc = apply_is_overtaken(a, &inode) ? ESTALE : perform_without_capacity(a, perform);
+    return apply_is_overtaken(a, &inode) ? ESTALE : 0;
+}
+
+int apply_late(struct apply *a, int (*perform)(struct apply *a))
+{
+    struct host_term *t = find_turn(a, a->c->late.generation, a->c->late.number);
+    if (!t)
+        return EALREADY;
+    int rc = perform_without_capacity(a, perform);
     return rc ? rc : advance(a, t);
 }
 

@@ -13,9 +13,11 @@
 #include "fs/apply/apply.h"
 
 /* Applies a late change with @perform. EALREADY: it is not the next change of the author's ended
- * generation. ESTALE: it is overtaken, or its file is deleted. After an error, it remains the next
- * change until an FS_SKIP. */
+ * generation. After an error, it remains the next change until an FS_SKIP. */
 int apply_late(struct apply *a, int (*perform)(struct apply *a));
+/* For @perform to call after it has checked the fences, so that a fenced writer learns of its
+ * fence. ESTALE: the change is overtaken, or its file is deleted. */
+int apply_late_check(struct apply *a);
 int apply_skip(struct apply *a);
 
 #endif

@@ -725,7 +725,7 @@ Test(early, all_calls_wait_for_the_late_changes)
     overtake(SIM_TOUCH);
     struct sim_call *read = call(SIM_READ), *fsync = call(SIM_FSYNC), *later = call(SIM_APPEND);
     cr_expect(!rename->ended && !read->ended && !fsync->ended && !later->ended);
-    cr_expect(writebehind_has_late_buffers(sim.writebehind));
+    cr_expect(writebehind_has_late_changes(sim.writebehind));
     finish_with(rename);
     cr_expect(append->is_late && write->is_late && sim.seen.late == 2);
     cr_expect(!read->error && !fsync->error && !later->error);

@@ -4,8 +4,8 @@
  *
  *   - A late change names its caller's service, and never replaces what the other host has written.
  *   - It is refused only if it is overtaken or fenced, or if its mount has ended.
- *   - A refusal is recorded before its FS_SKIP. The later changes of that file are skipped too, and
- *     fsync and rename fail.
+ *   - A refusal is recorded before its FS_SKIP, and fsync and rename fail. After a write, the later
+ *     changes of that file are skipped too.
  *   - A read shows every change that has returned, and none that has neither returned nor passed.
  */
 #include "tests/support/writebehind/writebehind_sim.h"
@@ -135,7 +135,8 @@ static bool follows_skip(const struct sim_call *late)
 {
     FOR_EACH_CALL(c)
     {
-        if (c != late && c->dir == late->dir && c->queued_in == late->queued_in && is_skipped(c))
+        if (c != late && c->dir == late->dir && c->queued_in == late->queued_in && is_skipped(c) &&
+            c->kind != SIM_TOUCH)
             return true;
     }
     return false;
@@ -182,8 +183,8 @@ static void on_skipped(struct sim_call *c)
     sim_check(c->is_marked && c->slot == 0, "a wrong change is skipped");
     sim_check(c->refusal || is_abandoned || follows_skip(c), "a change is skipped without a cause");
     sim_check(file->refused > c->began, "a change is skipped before its refusal is recorded");
-    sim_check(c->dir != SIM_DATABASE_DIR || file->locks_broken > c->began,
-              "a database keeps its locks although a change is skipped");
+    sim_check(c->dir != SIM_DATABASE_DIR || c->kind == SIM_TOUCH || file->locks_broken > c->began,
+              "a database keeps its locks although a write is skipped");
     sim.seen.overtaken += c->refusal == ESTALE;
     sim.seen.abandoned += !c->refusal && is_abandoned;
     sim.seen.skipped_behind += !c->refusal && !is_abandoned;

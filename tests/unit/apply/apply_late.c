@@ -398,6 +398,17 @@ Test(late, a_fence_refuses_the_changes_of_its_service)
     cr_expect_str_eq(contents(), "old2");
 }
 
+Test(late, a_fence_is_the_cause_even_if_the_successor_has_changed_the_file)
+{
+    lock_source(LATE);
+    uint64_t epoch = as(LATE)->epoch;
+    cr_assert_eq(op_expire(as(THIRD), LATE, epoch, UINT64_MAX).error, 0);
+    lock_source(OTHER);
+    cr_assert_eq(apply(OTHER, append_of("2")), 0);
+    store_fixture_session_after(&f, LATE, 1, epoch);
+    expect_refusal(chmod_to(0600), EIO);
+}
+
 Test(late, a_broken_lock_refuses_the_changes_of_its_descriptor)
 {
     lock_source(LATE);
