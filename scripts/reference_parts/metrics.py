@@ -16,7 +16,7 @@ SUBJECTS = {
     "Members": "_member_",
     "The mount": "paxfs_(mount|calls|read|written|operation|errors)",
     "Locks and fences": "_(fence|barred|lock)",
-    "Write-behind": "_(ahead|buffered|early|late_changes|claims|terms|changes_lost|losses|recall)",
+    "Write-behind": "_(ahead|buffered|claims|terms|changes_lost|losses|recall)",
     "Space and quotas": "_(space|inodes|disk|quota)",
     "Snapshots and backups": "_(tree_snapshot|backup|restores)",
     "Light members": "_(light|cache)",

@@ -6,7 +6,6 @@ from early_changes import OLD, Job, append_until_error, await_drained, counter, 
 from files import KIB, MIB, mode_of, read
 from harness import PAXFS, check, run, test, wait_until
 from quota_commands import quota
-from reports import metric
 from snapshots import snapshot
 
 MTIME = 1700000000
@@ -42,8 +41,6 @@ def every_host_sees_early_writes_and_attributes(c):
             for observe in Job.here, Job.there:
                 wait_until(lambda: check_visible(s, observe), 20, "all changes of n%d are early" % s.victim)
             await_drained(c, s.victim)
-            found = [metric(c, s.victim, name) for name in ("early_changes_total", "early_unconfirmed")]
-            check(found == [early_count(c, s.victim), 0], "the metrics are %s" % found)
             rotate(s)
 
 
@@ -215,7 +212,7 @@ def close_exec_and_local_reads_do_not_wait_for_early_changes(c):
     with scene(c) as s:
         with stranded(s, prepare) as job:
             count = counter(c, s.victim, "early_unconfirmed")
-            check(count == metric(c, s.victim, "early_unconfirmed") == 2, "%d changes are unconfirmed" % count)
+            check(count == 2, "%d changes are unconfirmed" % count)
             check(counter(c, s.victim, "buffered_oldest_ms") > 0, "recalls and snapshots would not wait for the changes")
         job.sync()
         job.check_file("file", b"new3456789end")

@@ -10,7 +10,6 @@ from harness import check, check_in_time, now, test, wait_until
 from quota_commands import quota
 from rejoining import await_back, member
 from releases import await_level_begun
-from reports import metric
 from services import Services
 from unconfirmed import fsync
 
@@ -44,7 +43,6 @@ def check_written_late(s):
     job.check_refused()
     count = late_count(s.c, s.victim)
     check(count - before == 8, "%d of 8 changes were late" % (count - before))
-    check(metric(s.c, s.victim, "late_changes_total") == count, "the metric differs from the status")
     return job
 
 
