@@ -345,10 +345,10 @@ int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle)
     {
         if (t->ino != ino || !has_file_error(t))
             continue;
-        bool is_fenced = t->handle == LATE_HANDLE && t->error == EIO;
-        if (is_fenced && t->told_handle == 0)
+        bool fails_once = t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_ENDED;
+        if (fails_once && t->told_handle == 0)
             t->told_handle = handle;
-        if (!is_fenced || t->told_handle == handle)
+        if (!fails_once || t->told_handle == handle)
             return t->error;
     }
     return 0;
@@ -365,13 +365,15 @@ void streams_fail_core(struct streams *s, uint64_t handle)
 }
 
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
-                         uint64_t slot)
+                         uint64_t slot, bool is_fenced)
 {
     LOCK_UNTIL_RETURN(s);
     struct stream *t = find_late(s, ino);
     t = t ? t : add(s, LATE_HANDLE, ino, false);
     if (!t)
         return false;
+    bool has_other_cause = !is_fenced || (has_file_error(t) && t->fence == STREAM_FENCE_NONE);
+    t->fence = has_other_cause ? STREAM_FENCE_NONE : STREAM_FENCE_LASTS;
     t->lacks_write &= has_file_error(t);
     t->told_handle = 0;
     t->last_handle = last_handle;
@@ -381,6 +383,18 @@ bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, 
     t->is_acknowledged = false;
     update_flags(s);
     return true;
+}
+
+void streams_on_unfenced(struct streams *s)
+{
+    if (!s->has_errors)
+        return;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_LASTS)
+            t->fence = STREAM_FENCE_ENDED;
+    }
 }
 
 void streams_on_late_write_refused(struct streams *s, uint64_t ino)

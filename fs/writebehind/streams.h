@@ -23,6 +23,13 @@ enum {
     STREAM_BUFFER_SIZE = WRITE_SIZE_MAX,
 };
 
+/* The fence that has caused all refusals of a file's late changes. */
+enum stream_fence {
+    STREAM_FENCE_NONE, /* a refusal had another cause */
+    STREAM_FENCE_LASTS,
+    STREAM_FENCE_ENDED,
+};
+
 struct stream {
     _Atomic uint64_t handle; /* 0: the entry is free */
     uint64_t ino;
@@ -42,6 +49,7 @@ struct stream {
     bool is_core, is_closed;
     bool is_acknowledged; /* the error applies only to this descriptor, and no longer to its file */
     bool lacks_write;     /* in the entry of a late change: not only attributes were refused */
+    uint8_t fence;        /* in the entry of a late change: an enum stream_fence */
 };
 
 struct stream_buffer {
@@ -107,16 +115,19 @@ int streams_handle_error(struct streams *s, uint64_t handle);
 /* The same, but also for a late change of @ino. @ino is 0 unless @handle is open for writing. */
 int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle);
 int streams_file_error(struct streams *s, uint64_t ino);
-/* The same for an fsync through @handle. A late change that a fence has refused fails only the
- * first descriptor that asks, as a failed writeback does on Linux. Its writer has to exit anyway,
- * and the next instance of that service must be able to run. */
+/* The same for an fsync through @handle. If a fence has refused a late change, and has ended since,
+ * only the first descriptor that asks fails, as after a failed writeback on Linux. The writer has
+ * then given up its locks, and the next instance of its service must be able to run. */
 int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle);
 /* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
 void streams_fail_core(struct streams *s, uint64_t handle);
 /* A late change of @ino was refused in @slot. The descriptors of the file up to the handle number
- * @last_handle fail from now on. Returns false if the table is full. */
+ * @last_handle fail from now on. @is_fenced: the cause is a fence of its service or host. Returns
+ * false if the table is full. */
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
-                         uint64_t slot);
+                         uint64_t slot, bool is_fenced);
+/* Neither this host nor any of its services is fenced. */
+void streams_on_unfenced(struct streams *s);
 /* That change was a write. */
 void streams_on_late_write_refused(struct streams *s, uint64_t ino);
 /* Returns the error of @ino if a late write was refused, and otherwise 0. */

@@ -92,6 +92,7 @@ void writebehind_on_applied(struct writebehind *w)
     atomic_store(&w->may_rescan, true);
     note_applied(w, g, applied.slot);
     pthread_mutex_unlock(&w->lock);
+    writebehind_check_fences(w);
     writebehind_write_late(w);
     writebehind_continue(w);
 }

@@ -139,6 +139,8 @@ void writebehind_view_early(const struct writebehind *w, struct writebehind_view
 
 /* Without the lock. Submits the next late change, unless one is in flight. */
 void writebehind_write_late(struct writebehind *w);
+/* Without the lock. Tells the table of errors when this host has no fence any more. */
+void writebehind_check_fences(struct writebehind *w);
 
 /* ---- writebehind_walk.c ---- */
 

@@ -18,6 +18,7 @@
 struct late_change {
     struct writebehind *writebehind;
     uint64_t generation, number, ino;
+    uint16_t service;
     bool is_write;
 };
 
@@ -87,6 +88,20 @@ static void on_locks_broken(struct request *r, int error, const struct fs_outcom
         skip(change);
 }
 
+static bool is_fenced(const struct writebehind *w, uint16_t service)
+{
+    struct membership m;
+    store_membership(w->edges.store, &m);
+    uint32_t seat = membership_seat(&m, w->node);
+    return seat < MEMBERS_MAX && fences_refuse(&m.members[seat].fences, service);
+}
+
+void writebehind_check_fences(struct writebehind *w)
+{
+    if (streams_have_errors(w->streams.table) && !is_fenced(w, SERVICE_ANY))
+        streams_on_unfenced(w->streams.table);
+}
+
 /* A refusal that cannot be recorded must not be silent, so it stops the mount. */
 static void lose(struct writebehind *w)
 {
@@ -120,7 +135,8 @@ static bool record_refusal(struct late_change change, int error, uint64_t slot)
                   change.ino, strerror(error));
     uint64_t last_handle = edges->on_refused ? edges->on_refused(edges->context, change.ino) : 0;
     if (!streams_refuse_late(w->streams.table, change.ino, last_handle, error,
-                             slot ? slot : store_applied(edges->store)))
+                             slot ? slot : store_applied(edges->store),
+                             error == EIO && is_fenced(w, change.service)))
         return false;
     if (change.is_write)
         streams_on_late_write_refused(w->streams.table, change.ino);
@@ -175,7 +191,7 @@ static struct request *prepare(struct writebehind *w, struct late_change *change
     uint64_t time_ns;
     int rc = writebehind_read_change(w, q->first, &time_ns, &c);
     ASSERT(rc == 0 && c.has_service && fs_command_can_be_late(&c));
-    *change = (struct late_change){w, q->generation, q->first, c.ino, c.op == FS_WRITE};
+    *change = (struct late_change){w, q->generation, q->first, c.ino, c.service, c.op == FS_WRITE};
     *error =
         q->first <= extent.abandoned ? ENOTCONN : streams_late_write_error(w->streams.table, c.ino);
     c.late = (struct fs_late){q->generation, q->first, extent.open_slot};

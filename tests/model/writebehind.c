@@ -841,7 +841,7 @@ Test(early, a_refusal_that_cannot_be_recorded_stops_the_mount)
 {
     struct streams *streams = writebehind_streams(sim.writebehind);
     for (uint64_t i = 0; i < STREAM_ENTRIES_MAX; i++)
-        cr_assert(streams_refuse_late(streams, UINT32_MAX + i, 0, EIO, 1));
+        cr_assert(streams_refuse_late(streams, UINT32_MAX + i, 0, EIO, 1, false));
     struct sim_call *c = early_change(SIM_OVERWRITE), *fsync = call(SIM_FSYNC);
     sim.drops_early = true;
     overtake(SIM_OVERWRITE);

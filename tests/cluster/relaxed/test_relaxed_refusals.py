@@ -329,12 +329,26 @@ def a_refusal_by_a_fence_fails_the_syncs_of_one_further_descriptor(c):
     outages.need_takeover()
     with scene(c) as s:
         path = check_service_fence(s, lambda job: job.service.kill()).here(FENCED[0])
+        wait_until(lambda: "service_fenced" not in outages.reasons(c, s.victim), 20, "the fence ends")
         first = s.witness.call(os.open, path, os.O_RDONLY | os.O_DSYNC)
         for interrupt in lambda: None, s.crash_daemon:
             check(s.witness.errno(os.fsync, first) == errno.EIO, "the first new descriptor has no error")
             interrupt()
             s.witness.call(fsync, path)
         check(s.witness.errno(os.rename, path, path + ".new") == errno.EIO, "the file can be renamed")
+
+
+def check_reopened_file_fails(job, name):
+    """Another program's fsync must not consume the error of a writer that closes the file and opens it again."""
+    for number in range(2):
+        check(job.s.witness.errno(fsync, job.here(name)) == errno.EIO, "fsync %d of another program succeeds" % number)
+    job.check_fails("fsync through a new descriptor", (fsync, job.here(name)), errno.EIO)
+
+
+@test(up=False)
+def every_sync_of_a_refused_file_fails_while_the_fence_lasts(c):
+    with scene(c) as s:
+        check_reopened_file_fails(check_service_fence(s, lambda job: None), FENCED[0])
 
 
 @test(up=False)
@@ -390,6 +404,7 @@ def no_late_write_passes_a_broken_lock(c):
         job.check_file("locked", OLD)
         job.check_file("other", b"late456789")
         job.check_refused("locked")
+        check_reopened_file_fails(job, "locked")
 
 
 @test(up=False)

@@ -158,7 +158,7 @@ Test(streams, a_failed_core_dump_fails_only_its_descriptor)
 
 Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_writing)
 {
-    cr_assert(streams_refuse_late(streams, INO, HANDLE, ESTALE, 50));
+    cr_assert(streams_refuse_late(streams, INO, HANDLE, ESTALE, 50, false));
     restart();
     cr_expect_eq(streams_file_error(streams, INO), ESTALE);
     cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
@@ -173,7 +173,31 @@ Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_wri
 Test(streams, the_refused_late_changes_of_a_file_share_one_entry)
 {
     for (uint64_t ino = INO; ino < INO + STREAM_ENTRIES_MAX; ino++)
-        cr_assert(streams_refuse_late(streams, ino, 0, ESTALE, 50));
-    cr_expect(streams_refuse_late(streams, INO, 0, EIO, 51));
-    cr_expect_not(streams_refuse_late(streams, INO + STREAM_ENTRIES_MAX, 0, EIO, 51));
+        cr_assert(streams_refuse_late(streams, ino, 0, ESTALE, 50, false));
+    cr_expect(streams_refuse_late(streams, INO, 0, EIO, 51, false));
+    cr_expect_not(streams_refuse_late(streams, INO + STREAM_ENTRIES_MAX, 0, EIO, 51, false));
+}
+
+Test(streams, a_refusal_by_a_fence_fails_every_sync_until_the_fence_ends_and_then_one_more)
+{
+    cr_assert(streams_refuse_late(streams, INO, 0, EIO, 50, true));
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), EIO);
+    restart();
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
+    streams_on_unfenced(streams);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 3), 0);
+    cr_expect_eq(streams_file_error(streams, INO), EIO);
+}
+
+Test(streams, a_fence_does_not_end_the_error_of_a_refusal_with_another_cause)
+{
+    for (uint64_t ino = INO; ino < INO + 2; ino++) {
+        cr_assert(streams_refuse_late(streams, ino, 0, EIO, 50, ino == INO));
+        cr_assert(streams_refuse_late(streams, ino, 0, EIO, 51, ino != INO));
+        streams_on_unfenced(streams);
+        cr_expect_eq(streams_fsync_error(streams, ino, HANDLE), EIO);
+        cr_expect_eq(streams_fsync_error(streams, ino, HANDLE + 1), EIO);
+    }
 }
