@@ -59,6 +59,8 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->is_parallel = m->is_parallel;
     e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
+    if (m->is_relaxed) /* its early changes can outlast the mount */
+        holding_stay();
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
 }
 

@@ -46,6 +46,7 @@ enum holder_message {
     HOLDER_MOUNT = 'm',   /* end the held mount and mount again */
     HOLDER_HEALTHY = 'w', /* the takeover succeeded */
     HOLDER_DEPOSIT = 's', /* the daemon will not outlive the holder: give the manager the mount */
+    HOLDER_STAY = 'y',    /* from now on, restart a crashed daemon even if no mount is held */
     HOLDER_NOTIFY = 't' /* forward a notification to the service manager (mount-helper/holder/manager.h) */
 };
 

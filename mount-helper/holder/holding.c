@@ -182,6 +182,11 @@ void holding_deposit(void)
     send_type(HOLDER_DEPOSIT);
 }
 
+void holding_stay(void)
+{
+    send_type(HOLDER_STAY);
+}
+
 void holding_adopt(int socket)
 {
     if (holder_socket >= 0)

@@ -37,6 +37,8 @@ void holding_drop(void);
 /* Asks the holder to give the mount to the service manager, because this daemon will exit with it.
  */
 void holding_deposit(void);
+/* Asks the holder to restart a crashed daemon even after the mount has ended. */
+void holding_stay(void);
 /* Continues with the holder at the other end of @socket, and sends it the mount. */
 void holding_adopt(int socket);
 /* Notifies the holder that this daemon has completed the takeover. */

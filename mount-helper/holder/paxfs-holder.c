@@ -1,7 +1,8 @@
 /* paxfs-holder: supervises paxfsd and keeps its mount open while the daemon is restarted.
  *
  * The holder knows nothing about files, and does as little as possible so that it does not crash.
- * If there is no mount to hold, it exits when the daemon exits, with the same status.
+ * If there is no mount to hold, it exits when the daemon exits, with the same status. After
+ * HOLDER_STAY, it still restarts a daemon that has crashed.
  *
  * As the main process of a service, it forwards the daemon's notifications and acts as its
  * watchdog. A restart of the service begins with SIGINT. The holder then exits and leaves the
@@ -59,6 +60,7 @@ struct holder {
     int socket;           /* to the daemon */
     bool is_adopted;      /* the daemon is not a child of this process */
     bool deposits_device; /* the daemon ends with this process, so the manager keeps the mount */
+    bool stays;           /* the memory can have changes that an ended mount has left behind */
     bool is_ending;
     bool is_handing_over; /* this process is exiting, and another holder will take over */
     unsigned failures;    /* consecutive daemons that exited before HOLDER_HEALTHY */
@@ -274,6 +276,9 @@ static bool receive_message(struct holder *h)
             manager_keep(KEEPS_DEVICE, h->device);
         h->deposits_device = true;
         break;
+    case HOLDER_STAY:
+        h->stays = true;
+        break;
     case HOLDER_NOTIFY:
         forward_notification(h, bytes + 1);
         break;
@@ -398,7 +403,8 @@ static bool should_restart(const struct holder *h, int status)
         return true;
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
         return false; /* a clean stop; versions without holder support do not send HOLDER_DROP */
-    return h->device >= 0 && h->failures <= 2 * FAILURES_MAX;
+    bool is_needed = h->device >= 0 || (h->stays && WIFSIGNALED(status));
+    return is_needed && h->failures <= 2 * FAILURES_MAX;
 }
 
 /* Takes the daemon that the previous holder left running. Returns false if there is none. */

@@ -1,5 +1,5 @@
 """How the mount option `relaxed` reaches the daemon, and how the commands report it."""
-import contextlib, os
+import contextlib, os, signal
 
 import outages
 from harness import MOUNT, PAXFS, Failed, check, run, test, wait_until
@@ -205,6 +205,16 @@ def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
         wait_until(lambda: c.status(1)["mount"] is None, 20, "n1 has no mount")
         output = paxfs(c, 1, "restart", expect=None).output
         check("with the option relaxed" in output, output)
+    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+
+
+@test(up=False)
+def a_crash_of_the_daemon_after_an_unmount_reports_the_loss(c):
+    up(c.with_options("relaxed"))
+    with stranded(c, 1) as name:
+        check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
+        unmount(c, 1)
+        os.kill(c.pid(1), signal.SIGKILL)
     await_refusal(c, 1, name, "the mount ended before the changes could be sent")
 
 
