@@ -8,6 +8,7 @@
 #define NODE_ALLOCATOR_H
 
 #include <malloc.h>
+#include <stdint.h>
 
 enum {
     ALLOCATOR_ARENAS = 4,
@@ -31,6 +32,17 @@ static inline void allocator_release(void)
 {
 #ifdef __GLIBC__
     (void)malloc_trim(0);
+#endif
+}
+
+/* Returns the bytes that are allocated and not yet freed, or 0 if the C library cannot tell. */
+static inline uint64_t allocator_bytes_in_use(void)
+{
+#if defined(__GLIBC__) && (__GLIBC__ > 2 || __GLIBC_MINOR__ >= 33)
+    const struct mallinfo2 info = mallinfo2();
+    return info.uordblks + info.hblkhd;
+#else
+    return 0;
 #endif
 }
 

@@ -14,6 +14,7 @@
 #include "base/text/advice.h"
 #include "node/transfer/compactor.h"
 #include "node/integrity/scrubber.h"
+#include "node/host/allocator.h"
 #include "node/host/quorum.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -442,6 +443,7 @@ static void pack_memory(struct buffer *b, struct host *h, const struct chunk_cac
     pack_key_u64(b, "bytes_clients", clients_bytes(&h->clients));
     pack_key_u64(b, "bytes_queued", roster_queued_bytes(h));
     pack_resident(b);
+    pack_key_u64(b, "allocated_bytes", allocator_bytes_in_use());
     pack_bounds(b, h, cache);
     pack_end_map(b, map);
 }
