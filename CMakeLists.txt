@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(paxfs VERSION 1.0.0 LANGUAGES C ASM)
+project(paxfs VERSION 1.1.0 LANGUAGES C ASM)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)

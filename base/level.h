@@ -88,13 +88,14 @@ enum {
     LEVEL_CONDITIONS = LEVEL_FIFTEENTH,
     LEVEL_CLOSE_EVENTS = LEVEL_FIFTEENTH,
     LEVEL_INCIDENTS = LEVEL_FIFTEENTH,
-    LEVEL_FINISHED = LEVEL_FIFTEENTH,
     /* The writeback of a mapping may exceed the capacity by a 64th (fs/store/space.h).
      * A change can be late, and inodes record the changes that overtake it (fs/apply/apply_late.h).
      */
+    LEVEL_SIXTEENTH = 16, /* version 1.1.0 */
+    LEVEL_MAPPING_RESERVE = LEVEL_SIXTEENTH,
+    LEVEL_LATE_CHANGES = LEVEL_SIXTEENTH,
+    LEVEL_FINISHED = LEVEL_SIXTEENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
-    LEVEL_MAPPING_RESERVE = LEVEL_BEGUN,
-    LEVEL_LATE_CHANGES = LEVEL_BEGUN,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

@@ -7,7 +7,7 @@
 # Without lmdb_source, the build needs the system's liblmdb.a.
 
 Name:           paxfs
-Version:        1.0.0
+Version:        1.1.0
 Release:        1%{?dist}
 Summary:        Replicated POSIX filesystem for small clusters
 License:        Apache-2.0 AND OLDAP-2.8

@@ -21,12 +21,9 @@ class Paxfs(Replicated):
         self.program, self.port = str(programs / "paxfs"), port
         self.init_options, self.is_local, self.mount_options = init_options, is_local, mount_options
         self.notifies, self.is_relaxed = notifies, "relaxed" in mount_options
-        # The option needs feature level 16, which is unfinished in the builds that still have this version.
-        is_unfinished = self.is_relaxed and self.version() == "paxfs 1.0.0"
-        self.environment = ["env", "PAXFS_UNFINISHED=1"] if is_unfinished else []
 
     def run_on(self, host: int, *arguments: str) -> str:
-        return run(*([] if self.is_local else on(host)), *self.environment, self.program, *arguments)
+        return run(*([] if self.is_local else on(host)), self.program, *arguments)
 
     def address(self, host: int) -> str:
         return f"127.0.0.{host}" if self.is_local else address(host)

@@ -603,7 +603,6 @@ Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
 
 static void use_relaxed(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     sim_is_relaxed = true;
 }
 

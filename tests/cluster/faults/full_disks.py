@@ -1,7 +1,7 @@
 """Small disks, and ways to fill them."""
-import errno, glob, os, time
+import errno, glob, itertools, mmap, os, time
 
-from files import KIB, MIB, errno_of
+from files import KIB, MIB, PAGE, errno_of
 from harness import Failed, check, run, wait_until
 
 DISK = 200 * MIB
@@ -35,6 +35,19 @@ def fill_completely(path):
             while not (error := errno_of(f.write, os.urandom(size))):
                 pass
             check(error == errno.ENOSPC, "%s: %s" % (path, os.strerror(error)))
+
+
+def fill_with_reserve(path):
+    """Fills the filesystem, and then extends the file through a mapping until the reserve for writebacks is used up."""
+    fill_completely(path)
+    with open(path, "r+b", buffering=0) as f:
+        for offset in itertools.count((os.path.getsize(path) // PAGE + 1) * PAGE, PAGE):
+            f.truncate(offset + PAGE)
+            with mmap.mmap(f.fileno(), PAGE, offset=offset) as page:
+                page[:] = os.urandom(PAGE)
+                if error := errno_of(page.flush):
+                    check(error == errno.ENOSPC, "%s: %s" % (path, os.strerror(error)))
+                    return
 
 
 def expect_full(path):

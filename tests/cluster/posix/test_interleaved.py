@@ -3,12 +3,11 @@ import mmap, os, signal
 
 import light_member, memory, outages
 from files import PAGE, read, write
-from full_disks import fill_completely, small
+from full_disks import fill_completely, fill_with_reserve, small
 from harness import check, note, test, wait_until
 from interleaving import Run
 from kernels import need_resend
 from light_member import LIGHT, repeating
-from releases import await_level_begun
 
 ROUNDS = int(os.environ.get("PAXFS_ROUNDS", 1))
 COUNT = 15 * ROUNDS # of the rarest kind of step
@@ -70,11 +69,11 @@ def interleaved_bytes_keep_their_values_across_restarts_and_crashes(c):
         run.check_file(c.mnt(each, "d/file"))
 
 
-def interleave_when_full(c):
+def interleave_when_full(c, fill):
     """Returns the run, which has had a full filesystem while a snapshot shared its file."""
     run = Run(c.mnt(1, "file"), is_full=True)
     outages.paxfs(c, 1, "snapshot", "create", "shared")
-    fill_completely(c.mnt(2, "filler"))
+    fill(c.mnt(2, "filler"))
     with run:
         run.await_count(["mapping"], 500)
         os.unlink(c.mnt(2, "filler"))
@@ -84,14 +83,12 @@ def interleave_when_full(c):
 
 @test(up=False)
 def interleaved_bytes_never_go_back_on_a_full_filesystem(c):
-    check(interleave_when_full(small(c)).failed > 0, "no writeback was refused")
+    check(interleave_when_full(small(c), fill_with_reserve).failed > 0, "no writeback was refused")
 
 
 @test(up=False)
 def interleaved_bytes_keep_their_values_in_the_reserve_of_a_full_filesystem(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    await_level_begun(small(c))
-    run = interleave_when_full(c)
+    run = interleave_when_full(small(c), fill_completely)
     check(run.failed == 0, "%d processes have failed" % run.failed)
     run.check_file(c.mnt(2, "file"))
 

@@ -3,12 +3,11 @@ import contextlib, errno, fcntl, mmap, os, signal, sqlite3
 
 import outages
 from files import KIB, PAGE, errno_of, read, write
-from full_disks import fill_completely, small
+from full_disks import fill_completely, fill_with_reserve, small
 from harness import PAXFS, Failed, check, run, test, wait_until
 from io_ways import call, libc
 from kernels import kernel, need_resend
 from quota_commands import make_exclusive, quota
-from releases import await_level_begun
 from services import Exited, Services
 
 SIZE, HOLE = 256 * KIB, 128 * KIB
@@ -205,7 +204,7 @@ def write_back(path):
         call(libc.sync_file_range, f.fileno(), 0, 0, 7)
 
 
-def commit_across_full_filesystem(c, services):
+def commit_across_full_filesystem(c, services, fill):
     """Returns a process that has committed 100 rows, and whose index was written back while nothing was free."""
     path = c.mnt(1, "db")
     process = services.new().process()
@@ -214,7 +213,7 @@ def commit_across_full_filesystem(c, services):
     write_back(path + "-shm")
     outages.paxfs(c, 1, "snapshot", "create", "shared")
     process.call(commit, 50, 50)
-    fill_completely(c.mnt(2, "filler"))
+    fill(c.mnt(2, "filler"))
     write_back(path + "-shm")
     os.unlink(c.mnt(2, "filler"))
     return process
@@ -224,7 +223,7 @@ def commit_across_full_filesystem(c, services):
 def sqlite_loses_no_commit_when_its_index_is_refused(c):
     small(c)
     with Services() as services:
-        process, count = commit_across_full_filesystem(c, services), 100
+        process, count = commit_across_full_filesystem(c, services, fill_with_reserve), 100
         with contextlib.suppress(Exited, sqlite3.Error):
             for _ in range(20):
                 check(process.call(count_rows) == count, "SQLite has lost commits")
@@ -239,9 +238,8 @@ def sqlite_loses_no_commit_when_its_index_is_refused(c):
 
 @test(up=False)
 def sqlite_continues_because_its_index_can_use_the_reserve(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    await_level_begun(small(c))
+    small(c)
     with Services() as services:
-        process = commit_across_full_filesystem(c, services)
+        process = commit_across_full_filesystem(c, services, fill_completely)
         process.call(commit, 100, 1)
         check(process.call(count_rows) == 101, "SQLite has lost commits")

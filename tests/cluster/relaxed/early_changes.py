@@ -12,22 +12,15 @@ from file_changes import read
 from files import KIB, MIB
 from harness import Failed, check, wait_until
 from quota_commands import quota
-from releases import await_level_begun
 from unconfirmed import ATTEMPTS, LEASE_S, check_no_loss
 
 OLD = b"0123456789" # the contents of a Job's new files
 MODE = 0o644
 
 
-def configure(c, options="relaxed"):
-    """Takes effect when the cluster starts. Needs @test(up=False)."""
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    return c.with_options(options)
-
-
 def up(c, options="relaxed"):
-    await_level_begun(configure(c, options).up())
-    return c
+    """Needs @test(up=False)."""
+    return c.with_options(options).up()
 
 
 @contextlib.contextmanager

@@ -1,5 +1,5 @@
 """The mount option `relaxed` on slow links, and beside hosts of the last release."""
-import os, shutil, signal
+import os, signal
 
 import early_changes, outages
 from early_changes import OLD, Job, end_generation, stranded
@@ -7,15 +7,10 @@ from failovers import Scene
 from files import KIB, MIB, read
 from harness import BIN, check, test, wait_until
 from host_clusters import by_role, root_of, slow_down
-from hosts import Host, Network
-from releases import LAST, LEVEL, Installation, await_level_begun, finish, level, released_programs
+from hosts import Network
+from releases import LAST, LEVEL, Installation, finish, level, released_programs
 from services import Services
 from unconfirmed import LEASE_S, Call
-
-
-class UnfinishedHost(Host):
-    def command(self, line):
-        return super().command("export PAXFS_UNFINISHED=1; " + line)
 
 
 def seen_by_read(host, name):
@@ -47,9 +42,8 @@ def check_observer(writer, observer, observe, name):
 @test(nodes=1, up=False, verify=False, alone=True, limit=240)
 def reads_snapshots_and_backups_include_early_writes_at_10_mbit(c):
     names = ("d%d" % number for number in range(1000))
-    with Network(c, 3, UnfinishedHost) as network:
+    with Network(c, 3) as network:
         hosts = by_role(network)
-        wait_until(lambda: all(host.status()["membership"]["level"] == LEVEL + 1 for host in hosts), 20, "the feature level")
         for writer in hosts[:2]:
             writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
             for observe in seen_by_snapshot, seen_by_backup, seen_by_read:
@@ -88,9 +82,8 @@ def strand_file(network, writer, observer, name):
 @test(nodes=1, up=False, verify=False, alone=True, limit=240)
 def a_snapshot_waits_for_the_late_writes_of_another_host(c):
     names = ("d%d" % number for number in range(5))
-    with Network(c, 3, UnfinishedHost) as network:
+    with Network(c, 3) as network:
         observer, writer, _ = by_role(network)
-        wait_until(lambda: writer.status()["membership"]["level"] == LEVEL + 1, 20, "the feature level")
         writer.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o relaxed")
         name = next((name for name in names if strand_file(network, writer, observer, name)), None)
         check(name, "the writes were never early")
@@ -107,9 +100,8 @@ def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgrad
         check(not job.is_early(), "a write is early at feature level %d" % level(c, s.victim))
         return c.changes_made(s.victim) > made
 
-    os.environ.pop("PAXFS_UNFINISHED", None) # the release would use its own unfinished feature level
     released_programs(c, LAST).up()
-    early_changes.configure(c)
+    c.with_options("relaxed")
     for k in 1, 2:
         c.stop(k)
         c.start(k)
@@ -127,8 +119,8 @@ def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgrad
         job.check_file("log", OLD + b"returnedwaited")
         c.stop(3)
         c.start(3)
-        wait_until(lambda: "is finished" in finish(c, 1, expect=None) or level(c, 1) > LEVEL, 30, "the rise")
-        await_level_begun(c)
+        wait_until(lambda: "is finished" in finish(c, 1, expect=None), 30, "the rise")
+        wait_until(lambda: all(level(c, k) == LEVEL for k in c.running()), 20, "all hosts have the feature level")
         job.await_early()
         with stranded(s, lambda job: [job.append("log", b"late")]) as job:
             end_generation(job)
@@ -136,20 +128,11 @@ def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgrad
         job.check_file("log", OLD + b"late")
 
 
-def last_release_without_unfinished_level(c):
-    """Returns a folder of programs."""
-    released = os.path.dirname(released_programs(c, LAST).paxfs)
-    folder = shutil.copytree(released, os.path.join(c.dir, "released"))
-    with open(folder + "/paxfsd", "w") as f:
-        f.write('#!/bin/sh\nunset PAXFS_UNFINISHED\nexec %s/paxfsd "$@"\n' % released)
-    return folder
-
-
 @test(up=False, limit=240)
 def a_daemon_of_version_1_0_0_does_not_discard_early_changes(c):
     outages.need_takeover()
     k = early_changes.up(c).follower()
-    old, host = last_release_without_unfinished_level(c), Installation(c, k, BIN)
+    old, host = os.path.dirname(released_programs(c, LAST).paxfs), Installation(c, k, BIN)
     c.mount_with(k, "relaxed")
     with Services() as services:
         outages.prepare(c)

@@ -9,7 +9,6 @@ from full_disks import fill_completely
 from harness import check, check_in_time, now, test, wait_until
 from quota_commands import quota
 from rejoining import await_back, member
-from releases import await_level_begun
 from services import Services
 from unconfirmed import fsync
 
@@ -56,8 +55,7 @@ def changes_are_written_late_and_in_order_after_a_cut(c):
 
 @test(up=False)
 def a_light_member_writes_its_changes_late(c):
-    light_member.add(early_changes.configure(c).up())
-    await_level_begun(c)
+    light_member.add(c.with_options("relaxed").up())
     with Services() as services:
         outages.prepare(c)
         check_written_late(failovers.Scene(c, services, light_member.LIGHT, (1, 2)))

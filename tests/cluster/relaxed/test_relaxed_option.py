@@ -4,17 +4,11 @@ import contextlib, os, signal
 import outages
 from harness import MOUNT, PAXFS, Failed, check, run, test, wait_until
 from outages import paxfs, reasons
-from releases import LAST, await_level_begun, finish, level, released_programs
+from releases import LAST, finish, level, released_programs
 from unconfirmed import ATTEMPTS, LEASE_S, Call, other_than, read, write
 
 INACTIVE = "has no effect"
 OLD, EARLY, NEWER = b"old data", b"returned", b"new data"
-
-
-def up(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    c.up()
-    await_level_begun(c)
 
 
 def status_text(c, k):
@@ -39,7 +33,7 @@ def await_users(c, *names):
 
 @test(up=False)
 def every_status_names_the_hosts_that_use_the_option(c):
-    up(c)
+    c.up()
     await_users(c)
     check("used by" not in status_text(c, 1), status_text(c, 1))
     for k in 1, 3:
@@ -60,7 +54,7 @@ def every_status_names_the_hosts_that_use_the_option(c):
 
 @test(up=False, nodes=1)
 def the_option_lasts_until_a_mount_omits_it(c):
-    up(c)
+    c.up()
     output = run(MOUNT, c.state(1), c.mnt(1), "-o", "remount,relaxed", expect=32).output
     check("relaxed cannot be changed by a remount" in output, output)
     c.mount_with(1, "relaxed")
@@ -78,7 +72,7 @@ def the_option_lasts_until_a_mount_omits_it(c):
 @test(up=False, nodes=1)
 def the_next_daemon_takes_the_option_over(c):
     outages.need_takeover()
-    up(c)
+    c.up()
     for options in "relaxed", "rw":
         c.mount_with(1, options)
         for interrupt in outages.crash_daemon, lambda c, k: paxfs(c, k, "restart"):
@@ -90,10 +84,8 @@ def the_next_daemon_takes_the_option_over(c):
 
 @test(up=False)
 def beside_the_last_release_the_option_waits_for_its_feature_level(c):
-    os.environ.pop("PAXFS_UNFINISHED", None) # the release would use its own unfinished feature level
     released_programs(c, LAST).up()
     wait_until(lambda: all(level(c, k) == 15 for k in c.numbers()), 20, "feature level 15")
-    os.environ["PAXFS_UNFINISHED"] = "1"
     for k in 1, 2:
         c.stop(k)
         c.start(k)
@@ -162,7 +154,7 @@ def a_stop_with_a_quorum_keeps_every_write_that_has_returned(c):
             while True:
                 returned += f.write(EARLY)
         return returned
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     path = c.claim(1, "log") + "/file"
     writer = Call("the writer", write_until_error)
     wait_until(lambda: ahead(c, 1, "early_changes") > 200, 20, "n1 replies early")
@@ -173,7 +165,7 @@ def a_stop_with_a_quorum_keeps_every_write_that_has_returned(c):
 
 @test(up=False)
 def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check("returned changes that only this host has: 1" in status_text(c, 1), status_text(c, 1))
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
@@ -185,7 +177,7 @@ def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
 
 @test(up=False)
 def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         output = paxfs(c, 1, "stop").output
@@ -197,7 +189,7 @@ def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
 
 @test(up=False)
 def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check("with the option relaxed" in paxfs(c, 1, "ahead").output, "paxfs ahead promises too much")
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
@@ -210,7 +202,7 @@ def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
 
 @test(up=False)
 def a_crash_of_the_daemon_after_an_unmount_reports_the_loss(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         unmount(c, 1)
@@ -220,7 +212,7 @@ def a_crash_of_the_daemon_after_an_unmount_reports_the_loss(c):
 
 @test(up=False)
 def an_unmount_and_a_stop_repeat_the_report_of_a_refusal(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         write(c.mnt(2, name), NEWER, 0)
     text = await_refusal(c, 1, name, "another host has changed or deleted the file meanwhile")
@@ -233,7 +225,7 @@ def an_unmount_and_a_stop_repeat_the_report_of_a_refusal(c):
 
 @test(up=False)
 def the_status_names_a_fence_as_the_cause_of_a_refusal(c):
-    up(c.with_options("relaxed"))
+    c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         paxfs(c, 2, "fence", "n1")
     await_refusal(c, 1, name, "Input/output error, as after a fence or a broken lock")

@@ -7,7 +7,6 @@ import early_changes, harness, light_member, memory, outages
 from early_changes import early_count, early_total
 from files import mode_of, read, write
 from harness import TESTS, check, note, run, test
-from releases import await_level_begun
 from unconfirmed import fsync
 
 
@@ -91,8 +90,7 @@ def run_workload(c, name):
                     f.write(line)
             check(read(path) == b"".join(early_changes.lines(50)), "n%d reads wrong data" % k)
 
-    memory.up(early_changes.configure(c))
-    await_level_begun(c)
+    memory.up(c.with_options("relaxed"))
     with light_member.repeating(fill):
         TESTS[name](c)
     check(early_total(c), "no change was early")
@@ -120,7 +118,7 @@ def calls_on_relaxed_mounts_are_linearizable(c):
 
 @test(up=False, limit=400)
 def relaxed_mounts_behave_like_a_local_disk(c):
-    TESTS["differential.random_operations_on_random_hosts_do_what_a_local_disk_does"](early_changes.configure(c))
+    TESTS["differential.random_operations_on_random_hosts_do_what_a_local_disk_does"](c.with_options("relaxed"))
     check(early_total(c), "no change was early")
 
 

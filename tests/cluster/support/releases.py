@@ -23,7 +23,7 @@ FOURTEENTH = "b361ef29" # version 0.14.1
 LAST_OF_14 = "edefc6f0" # version 0.14.2
 FIFTEENTH = "bbda4c3e"  # the commit that finished feature level 15, before the release of 1.0.0
 LAST = "7a7c5e63"       # version 1.0.0, the last release
-LEVEL = 15           # the current feature level
+LEVEL = 16           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
 CACHE_SIZE = 4 * CHUNK # of a light member
@@ -87,11 +87,6 @@ def finish(c: harness.Cluster, k: int, expect: int = 0) -> str:
 
 def level(c: harness.Cluster, k: int) -> int:
     return c.status(k)["membership"]["level"]
-
-
-def await_level_begun(c: harness.Cluster) -> None:
-    """Needs PAXFS_UNFINISHED in the environment of the daemons."""
-    wait_until(lambda: all(level(c, k) == LEVEL + 1 for k in c.running()), 20, "the unfinished feature level")
 
 
 def level_of(version: str) -> int:

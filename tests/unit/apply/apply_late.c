@@ -60,7 +60,6 @@ static void begin_outage(uint64_t node)
 
 static void set_up_at(uint32_t level)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_at(&f, FIXTURE_HOSTS, level);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     file = made(op_create(&f, dir, "file", 0666, 0));

@@ -250,7 +250,6 @@ Test(apply_space, the_capacity_is_in_the_digest_and_outlives_a_restart)
 Test(apply_space, only_the_writeback_of_a_mapping_uses_the_reserve_and_only_a_64th)
 {
     enum { CAPACITY = 64 * 4 * CHUNK_SIZE };
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_deinit(&f);
     store_fixture_init_at(&f, 1, LEVEL_MAPPING_RESERVE - 1);
     file = made(op_create(&f, FS_ROOT_INO, "file", 0644, 0));

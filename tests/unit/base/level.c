@@ -10,7 +10,7 @@
 static const struct version {
     long major, minor;
 } versions[] = {{0, 1}, {0, 2},  {0, 3},  {0, 4},  {0, 5},  {0, 6},  {0, 7}, {0, 8},
-                {0, 9}, {0, 10}, {0, 11}, {0, 12}, {0, 13}, {0, 14}, {1, 0}};
+                {0, 9}, {0, 10}, {0, 11}, {0, 12}, {0, 13}, {0, 14}, {1, 0}, {1, 1}};
 
 Test(level, each_finished_level_has_a_higher_version_than_the_one_before)
 {

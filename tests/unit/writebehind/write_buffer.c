@@ -639,7 +639,6 @@ Test(write_buffer, keeps_the_marks_of_early_changes_until_the_next_generation)
 Test(write_buffer, is_not_combined_with_a_snapshot_that_lacks_late_changes)
 {
     struct store_reader *old;
-    setenv("PAXFS_UNFINISHED", "1", 1);
     cr_assert_eq(op_yield(&f, generation(), 1).error, 0);
     store_fixture_require(&f, LEVEL_LATE_CHANGES);
     cr_assert_eq(op_claim(&f, dir).error, 0);
