@@ -4,7 +4,7 @@ store.py sets PAXFS_BIN, so the harness runs the programs of the release. Each a
 has the file reports.json, with the output of those programs."""
 import contextlib, fcntl, json, os, random, signal, sys, time
 
-import harness, light_member, outages, trees
+import early_changes, failovers, files, harness, light_member, outages, trees
 from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, FILE_CLAIMS_LEVEL, INCIDENTS_LEVEL, JOBS_LEVEL,
                       LIGHT_LEVEL, MARKS_LEVEL, OVERDUE_HOURS, PLACE, PORT, report)
 from docker_client import PODMAN_ID, Plugin
@@ -27,8 +27,8 @@ HOST_SETTINGS = (("http", "127.0.0.2:7700", 11), ("log-level", "debug", 11), ("r
 
 
 @contextlib.contextmanager
-def cluster():
-    c = harness.Cluster(os.path.dirname(PLACE))
+def cluster(nodes: int = 3):
+    c = harness.Cluster(os.path.dirname(PLACE), nodes)
     c.dir, c.port = PLACE, PORT
     try:
         yield c
@@ -343,3 +343,32 @@ def store_arbiter(out: str) -> None:
         c.stop(1)
         c.stop(3)
         pack(c, reports | inspections(c, 1, 2), out)
+
+
+def store_late_changes(out: str) -> None:
+    """n5 crashes first, so it must later apply the late and skipped changes of n1 from the logs. n2 then stops without a
+    quorum, with early changes of which one is overtaken. The checkpoints and a backup have the record of that."""
+    def prepare(job: early_changes.Job) -> list[tuple]:
+        return [job.overwrite("kept", b"late"), job.append("appended", b"late"), job.chmod("private", 0o600),
+                job.overwrite("overtaken", b"late"), job.append("overtaken", b"late")]
+
+    with cluster(5) as c, Services() as services:
+        c.with_options("relaxed").up()
+        outages.prepare(c)
+        await_checkpoint(c, 1, 5)
+        c.kill(5)
+        with early_changes.stranded(failovers.Scene(c, services, 1, (3, 4)), prepare) as job:
+            for name in "appended", "overtaken":
+                files.write(job.there(name), b"newer")
+        job.check_refused("overtaken")
+        reports = {"late": job.directory}
+        with early_changes.stranded(failovers.Scene(c, services, 2, (3, 4)), prepare, job.directory) as job:
+            files.write(job.there("overtaken"), b"newer")
+            c.stop(2)
+        reports["saved"] = job.directory
+        paxfs(c, 3, "backup", os.path.join(c.dir, "whole.pax"))
+        reports["manifest"] = run(sys.executable, os.path.join(HERE, "manifest.py"), c.mnt(3)).output
+        await_checkpoint(c, 1, 3, 4)
+        reports["status"] = c.status(3)
+        crash(c, 1, 3, 4)
+        pack(c, reports, out, "whole.pax")

@@ -6,7 +6,8 @@ three hosts have claims. Some changes are in a checkpoint, some are only in the 
 unsent changes. Versions that have them also store snapshots, quotas and backups. The manifest lists the files
 that the same version shows after opening this data.
 
-From version 0.11.0 on, records.py also writes records/COMMIT.tar.zst and arbiter/COMMIT.tar.zst."""
+From version 0.11.0 on, records.py also writes records/COMMIT.tar.zst and arbiter/COMMIT.tar.zst, and from
+version 1.1.0 on late/COMMIT.tar.zst."""
 import contextlib, fcntl, functools, glob, os, random, signal, socket, subprocess, sys, tempfile, time
 from collections.abc import Callable
 
@@ -170,6 +171,8 @@ def main() -> None:
     if level >= 11:
         records.store_records(level, os.path.join(HERE, "records", commit + ".tar.zst"))
         records.store_arbiter(os.path.join(HERE, "arbiter", commit + ".tar.zst"))
+    if level >= 16:
+        records.store_late_changes(os.path.join(HERE, "late", commit + ".tar.zst"))
 
 
 if __name__ == "__main__":

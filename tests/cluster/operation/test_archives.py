@@ -9,6 +9,7 @@ from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, INCIDENTS_LEVE
                       OVERDUE_HOURS, PLACE, PORT, report)
 from backups import Restored
 from clocks import HOUR
+from early_changes import OLD, refused_paths
 from harness import PAXFS, check, compile_preload, run, test, wait_until
 from inotify import CLOSE_WRITE, Watch
 from joining import join
@@ -16,13 +17,13 @@ from kernels import kernel
 from light_member import CHUNK, LIGHT
 from outages import paxfs
 from page_cache import is_cached
-from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, THIRTEENTH, TWELFTH,
+from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, SIXTEENTH, THIRTEENTH, TWELFTH,
                       check_no_quarantine, extract, finish, level)
 from state_copies import life
 from volumes import Service, data, files, write
 
 # The release of each feature level. Version 0.11.0 also contains feature level 10.
-RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH, 15: FIFTEENTH}
+RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH, 15: FIFTEENTH, 16: SIXTEENTH}
 
 
 def archive_name(kind: str, old_level: int, commit: str = "") -> str:
@@ -419,6 +420,32 @@ def open_arbiter(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     check_no_store_was_replaced(c)
 
 
+def open_late_changes(c: harness.Cluster, old_level: int) -> None:
+    """n5 applies the late changes of n1 from the logs. n2 has saved early changes, whose mount has ended."""
+    a = Archive(c, "late", old_level, "")
+    check_stopped_hosts(a)
+    for k in 1, 3:
+        a.start_daemon(k)
+    for k in 4, 5, 2:
+        a.join(k)
+    for k in 1, 3:
+        c.start(k)
+    for k in c.numbers():
+        a.check_files(k)
+    wanted = {"kept": b"late" + OLD[4:], "appended": b"newer" + OLD[5:] + b"late", "overtaken": b"newer" + OLD[5:]}
+    for name, contents in wanted.items():
+        check_same(contents, trees.read(c.mnt(5, a.reports["late"], name)), name)
+    check_same(0o600, os.stat(c.mnt(5, a.reports["late"], "private")).st_mode & 0o777, "the mode")
+    refused = {os.path.join(a.reports["saved"], name) for name in (*wanted, "private")}
+    wait_until(lambda: refused_paths(c, 2) == refused, 20, "n2 reports its saved changes as refused")
+    check_no_store_was_replaced(c)
+    restored = Restored(c, os.path.join(c.dir, "whole.pax")).mount()
+    try:
+        run("diff", "-r", restored.mnt, c.mnt(1))
+    finally:
+        restored.stop()
+
+
 @test(up=False)
 def data_stored_by_version_0_11_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
     open_records(c, 11)
@@ -487,6 +514,21 @@ def data_stored_by_version_1_0_0_keeps_the_meaning_of_its_records(c: harness.Clu
 @test(up=False)
 def data_stored_by_version_1_0_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
     open_arbiter(c, 15, LAST)
+
+
+@test(up=False)
+def data_stored_by_version_1_1_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 16)
+
+
+@test(up=False)
+def data_stored_by_version_1_1_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 16)
+
+
+@test(nodes=5, up=False)
+def data_stored_by_version_1_1_keeps_the_meaning_of_its_late_changes(c: harness.Cluster) -> None:
+    open_late_changes(c, 16)
 
 
 @test(nodes=1, up=False)

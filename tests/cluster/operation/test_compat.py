@@ -10,7 +10,7 @@ from changes import Changes
 from harness import check, note, run, test, wait_until
 from light_member import CHUNK, LIGHT
 from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTEENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LAST_OF_14, LEVEL, NINTH,
-                      PREVIOUS, RELEASED, SECOND, SEVENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade,
+                      PREVIOUS, RELEASED, SECOND, SEVENTH, SIXTEENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade,
                       await_write_behind, check_no_quarantine, extract, finish, level, next_programs, released_programs,
                       up_at_level_14)
 from reports import ask
@@ -142,6 +142,12 @@ def data_stored_by_version_1_0_opens_intact(c: harness.Cluster) -> None:
 @test(up=False, alone=False)
 def data_stored_by_version_1_0_0_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, LAST)
+    check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_1_1_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, SIXTEENTH)
     check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 

@@ -23,6 +23,7 @@ FOURTEENTH = "b361ef29" # version 0.14.1
 LAST_OF_14 = "edefc6f0" # version 0.14.2
 FIFTEENTH = "bbda4c3e"  # the commit that finished feature level 15, before the release of 1.0.0
 LAST = "7a7c5e63"       # version 1.0.0, the last release
+SIXTEENTH = "51202e76"  # the commit that finished feature level 16, before the release of 1.1.0
 LEVEL = 16           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
