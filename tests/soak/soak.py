@@ -4,20 +4,22 @@ A program may fail only on a host that has lost its mount (docs/GUARANTEES.md, "
 rules for the single calls."""
 import collections, contextlib, functools, glob, os, random, re, shutil, signal, subprocess, sys, time
 
-import call_ledger, harness, held_threads, light_member, outages, seeds, trees
+import call_ledger, harness, held_threads, light_member, outages, seeds, soak_programs, trees
 import minority_faults as faults
+from early_changes import early_count, late_count
 from fault_campaign import Round
 from harness import PAXFS, Failed, check, now, run, wait_until
 from light_hosts import fill_membership, light_members
 from reports import metric
 from snapshots import snapshot, snapshot_names
-from soak_programs import CommandFailed, Copy, Git, Log, Sqlite, SqliteWal, TopLog, Upload, shell
-from soak_resources import Resources, processor_seconds
+from soak_programs import CommandFailed, Copy, Git, Log, Mapped, Sqlite, SqliteWal, TopLog, Upload, shell
+from soak_resources import PROCESS_RISES, RISES, Resources, processor_seconds
 from streams import buffered_writes
 from trees import MIB
 from watchers import CREATED, Inotifywait
 
 SURVIVOR = 1 # the voter whose daemon is never restarted
+RELAXED = 4  # the light member with the mount option `relaxed`; its daemon is not restarted either
 CORES = 0.5  # a pause after each round keeps the average use of the processors at this level
 CALM_S, STEP_PAUSE_S = 3, 0.5 # how long the programs run before and after a fault; their mean pause
 KEPT_ROUNDS = 4               # the snapshot and the directories of a round expire after this many rounds
@@ -30,6 +32,7 @@ MIRROR_MIB = 16
 SLACK_MIB = 192
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
+call_ledger.RELAXED_HOSTS = (RELAXED,)
 
 
 class SoakCluster(harness.Cluster):
@@ -117,7 +120,7 @@ ONLY_VOTERS = {faults.replace, long_power_off}
 class SoakRound(Round):
     def _choose_victims(self, kinds):
         hosts = (self.c.voters() if kinds[0] in ONLY_VOTERS else self.c.members()) + [self.leader]
-        self.victim = self.random.choice([k for k in hosts if k != SURVIVOR or kinds[0] in KEEP_DAEMON])
+        self.victim = self.random.choice([k for k in hosts if k not in (SURVIVOR, RELAXED) or kinds[0] in KEEP_DAEMON])
         self.healthy = [k for k in self.c.members() if k != self.victim]
         return [self.victim]
 
@@ -141,6 +144,8 @@ class Soak:
         c.give_disks(DISK).up()
         fill_membership(c)
         c.mount_buffered()
+        c.mount_with(RELAXED, "relaxed")
+        soak_programs.relaxed_mounts.append(c.mnt(RELAXED))
         for k in c.members():
             outages.paxfs(c, k, "notify", "on")
         c.await_ahead(SURVIVOR)
@@ -150,10 +155,10 @@ class Soak:
         os.mkdir(top)
         self.top_log, self.upload = TopLog(top), Upload(top, os.path.join(c.dir, "uploads"))
         self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources")),
-                         SqliteWal(top), self.top_log, self.upload]
+                         SqliteWal(top), Mapped(top), self.top_log, self.upload]
         self._fill_mirror()
         self._write_and_delete(SLACK_MIB)
-        self.resources = Resources(c, SURVIVOR)
+        self.resources = [Resources(c, SURVIVOR, RISES), Resources(c, RELAXED, PROCESS_RISES)]
 
     def _fill_mirror(self):
         """The ring of unsynced votes (state/wal/wal_mirror.h) has a fixed size, but is resident only as far as its
@@ -197,21 +202,24 @@ class Soak:
                     self._expire(KEPT_ROUNDS)
                     self.c.mount_buffered()
                     time.sleep(max(0, began + processor_seconds() / CORES - now()))
-                    self.resources.sample(minute=(now() - began) / 60, faults=self.faults.total(),
-                                          hits=self.counts["faults during write-behind"],
-                                          calls=self.counts["checked calls"],
-                                          steps=sum(program.returned for program in self.programs))
+                    for resources in self.resources:
+                        resources.sample(minute=(now() - began) / 60, faults=self.faults.total(),
+                                         hits=self.counts["faults during write-behind"],
+                                         calls=self.counts["checked calls"],
+                                         steps=sum(program.returned for program in self.programs))
+            self.counts["late changes"] = late_count(self.c, RELAXED)
             self._expire(0)
             self._check_reuse()
             self._check_detection()
             self._check_stores()
         finally:
             self._report(now() - began)
-        self.resources.check_level()
-        hits = [sample["hits"] for sample in self.resources.samples]
+        for resources in self.resources:
+            resources.check_level()
+        hits = [sample["hits"] for sample in self.resources[0].samples]
         check(hits[-1] > hits[len(hits) // 2], "no fault of the second half has hit a host that was using write-behind")
         for name, uses in self.fast_paths.items():
-            check(any(uses[len(uses) // 2:]), "n%d had no %s in the second half" % (SURVIVOR, name))
+            check(any(uses[len(uses) // 2:]), "the second half had no " + name)
         for k in self.c.numbers(): # the holder hides a crash from the programs
             ends = set(map(int, re.findall(r"daemon_ended number=(\d+)", self.c.log(k)))) - EXPECTED_ENDS
             check(not ends, "a daemon of n%d has ended with the wait status %s" % (k, ends))
@@ -251,13 +259,15 @@ class Soak:
     def _count_fast_paths(self):
         """The metrics cover a whole host, so each program runs alone here. After a fault, the host may have no read
         lease for a while, so a single round need not use these paths."""
-        c, top = self.c, self._top(SURVIVOR)
-        for name, program, counter in (("buffered writes", self.upload, buffered_writes),
-                                       ("write-behind in the top directory", self.top_log, SoakCluster.changes_made)):
-            before = counter(c, SURVIVOR)
+        c = self.c
+        for name, k, program, counter in (
+                ("buffered writes", SURVIVOR, self.upload, buffered_writes),
+                ("write-behind in the top directory", SURVIVOR, self.top_log, SoakCluster.changes_made),
+                ("early changes", RELAXED, self.upload, early_count)):
+            before = counter(c, k)
             for _ in range(2): # one of them starts a new log, which no recall has paused
-                program.step([top])
-            self.fast_paths[name].append(int(counter(c, SURVIVOR) - before))
+                program.step([self._top(k)])
+            self.fast_paths["%s on n%d" % (name, k)].append(int(counter(c, k) - before))
             program.verify(self._top(c.members()[-1]))
 
     def _stepper(self, program, round_):
@@ -354,8 +364,9 @@ class Soak:
                   "the log of n%d reports a loss or a quarantine" % k)
 
     def _report(self, seconds):
-        self.resources.print_table()
-        self.resources.print_slopes()
+        for resources in self.resources:
+            resources.print_table()
+            resources.print_slopes()
         print("\n%.0f minutes at %.2f cores" % (seconds / 60, processor_seconds() / seconds))
         print(self.faults.total(), "faults:", ", ".join("%s %d" % item for item in sorted(self.faults.items())))
         for name, count in sorted(self.counts.items()):
@@ -363,7 +374,7 @@ class Soak:
         for program in self.programs:
             print("%s: %d steps, %d checks" % (program.name, program.returned, program.checks))
         for name, uses in self.fast_paths.items():
-            print("%s on n%d: %d, after %d of %d rounds" % (name, SURVIVOR, sum(uses), sum(map(bool, uses)), len(uses)))
+            print("%s: %d, after %d of %d rounds" % (name, sum(uses), sum(map(bool, uses)), len(uses)))
         transfers = [text.partition("\n")[0] for k in self.c.numbers()
                      for text in self.c.log(k).split("event=snapshot_receive ")[1:]
                      if "event=snapshot_installed" in text]

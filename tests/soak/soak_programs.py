@@ -2,10 +2,12 @@
 
 The same check therefore applies to a mount, a snapshot and an extracted backup. Only child processes use the mounts,
 for the reason given in call_ledger.py."""
-import hashlib, os, random
+import hashlib, os, random, sys
 
 import light_member, load, trees
 from harness import Failed, check, run
+
+relaxed_mounts = [] # a change there is on a majority only after a sync
 
 
 class CommandFailed(Failed):
@@ -23,6 +25,8 @@ def shell(directory, script, *arguments):
 
 def change(directory, script, *arguments):
     """Any output is an error. git only warns if it cannot remove a lock file, which makes its next run fail."""
+    if directory.startswith(tuple(relaxed_mounts)):
+        script += "; sync ."
     if output := shell(directory, script, *arguments):
         raise CommandFailed("a warning in %s: %s\n%s" % (directory, script, output))
 
@@ -186,6 +190,45 @@ class TopLog(Log):
         change(self.directory(tops[0]), 'f=$1 old=$2; shift 2; for line; do printf %s "$line"; done >>$f; rm -f $old',
                path, expired, *map(self._record, range(first, self.started + 1)))
         self.returned = self.started
+
+
+class Mapped(Program):
+    """A ring of records in one file. The middle of each is written with pwrite, and its ends through a mapping."""
+    RECORDS, PART, HEADER = 40, 300, 128
+    SETUP = "truncate -s %d ring" % (HEADER + RECORDS * 3 * PART)
+    DAMAGE = "ring"
+    WRITE = """import mmap, os, sys
+offset, header, first, middle, last = int(sys.argv[1]), *map(str.encode, sys.argv[2:])
+fd = os.open("ring", os.O_RDWR)
+with mmap.mmap(fd, 0) as ring:
+    ring.seek(offset)
+    ring.write(first)
+    ring.seek(os.pwrite(fd, middle, ring.tell()), os.SEEK_CUR)
+    ring.write(last)
+    ring.flush()
+    os.pwrite(fd, header, 0)
+os.close(fd)"""
+
+    def _header(self, version):
+        return "%015d " % version * (self.HEADER // 16)
+
+    def _offset(self, version):
+        return self.HEADER + version % self.RECORDS * 3 * self.PART
+
+    def _parts(self, version):
+        return [("%s%d " % (letter, version) * self.PART)[:self.PART] for letter in "abc"]
+
+    def write(self, directory, version):
+        change(directory, '"$@"', sys.executable, "-IS", "-c", self.WRITE, self._offset(version),
+               self._header(version), *self._parts(version))
+
+    def read(self, directory):
+        text = shell(directory, "cat ring")
+        version = int(text.partition(" ")[0])
+        check(text.startswith(self._header(version)), "%s has a wrong header" % directory)
+        for i in range(1, version + 1)[1 - self.RECORDS:]: # the next step may have begun to replace the oldest record
+            check(text.startswith("".join(self._parts(i)), self._offset(i)), "%s: record %d is wrong" % (directory, i))
+        return version
 
 
 class Copy(Program):

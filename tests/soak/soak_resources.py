@@ -6,12 +6,13 @@ from trees import MIB, read
 
 LEGEND = """Sizes are in MiB. Hits are the faults of a host that was using write-behind.
 Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
-From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
+From paxfs status: heap (allocated and not freed), buffers (slots, changes and messages),
+watchers (including snapshot comparisons).
 On disk: store, used (the store without its free pages), wal, and disk (the whole state directory)."""
 # The permitted rise of each resource from the second third of the run to the last: an amount, plus a share.
-RISES = {"private": (1, 0.05), "mapped": (8, 0), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
-         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (8, 0), "used": (4, 0.1),
-         "wal": (16, 0), "disk": (24, 0)}
+PROCESS_RISES = {"heap": (1, 0), "private": (1, 0.05), "buffers": (1, 0), "threads": (2, 0), "fds": (2, 0)}
+RISES = PROCESS_RISES | {"mapped": (8, 0), "shared": (1, 0.05), "files": (1, 0), "watchers": (1, 0), "store": (8, 0),
+                         "used": (4, 0.1), "wal": (16, 0), "disk": (24, 0)}
 MINUTES_MIN = 30 # in a shorter run, the log and the caches are still filling
 TABLE_ROWS = 12
 
@@ -48,8 +49,8 @@ def allocated_bytes(pattern):
 
 
 class Resources:
-    def __init__(self, c, k):
-        self.c, self.k, self.pid, self.samples = c, k, c.pid(k), []
+    def __init__(self, c, k, rises):
+        self.c, self.k, self.rises, self.pid, self.samples = c, k, rises, c.pid(k), []
 
     def sample(self, **progress):
         """@progress: the first columns, which must include `minute`."""
@@ -57,7 +58,7 @@ class Resources:
         check(c.pid(k) == self.pid, "the daemon of n%d has restarted" % k)
         status = c.status(k)
         memory, space = status["memory"], status["space"]
-        sizes = dict(resident_bytes(self.pid),
+        sizes = dict(resident_bytes(self.pid), heap=memory["allocated_bytes"],
                      buffers=memory["bytes_held"] + memory["bytes_clients"] + memory["bytes_queued"],
                      watchers=memory["bound_parts"]["watchers"] + memory["bound_parts"]["diffs"],
                      store=allocated_bytes(c.state(k, "store.*", "*")), wal=allocated_bytes(c.state(k, "wal", "*")),
@@ -65,9 +66,9 @@ class Resources:
         values = dict({name: size / MIB for name, size in sizes.items()},
                       threads=len(os.listdir("/proc/%d/task" % self.pid)),
                       fds=len(os.listdir("/proc/%d/fd" % self.pid)))
-        self.samples.append({name: round(value, 1) for name, value in
-                             [*progress.items(), *((name, values[name]) for name in RISES)]})
-        print("   ", *("%s=%s" % item for item in self.samples[-1].items()))
+        self.samples.append({name: round(value, 2) for name, value in
+                             [*progress.items(), *((name, values[name]) for name in self.rises)]})
+        print("    n%d" % k, *("%s=%s" % item for item in self.samples[-1].items()))
 
     def print_table(self):
         if self.samples:
@@ -83,7 +84,7 @@ class Resources:
             return
         print("\nLeast-squares slopes of the second half (minutes %.0f to %.0f, %d samples):" % (
             half[0]["minute"], half[-1]["minute"], len(half)))
-        for name in RISES:
+        for name in self.rises:
             values = [sample[name] for sample in half]
             print("%8s: %+.2f per hour, between %.1f and %.1f" % (
                 name, statistics.linear_regression(hours, values).slope, min(values), max(values)))
@@ -93,8 +94,9 @@ class Resources:
         if minutes < MINUTES_MIN:
             print("NOT CHECKED: whether the resources level off; that needs %d minutes" % MINUTES_MIN)
             return
+        print("\nThe limits of n%d:" % self.k)
         rising, third = [], len(self.samples) // 3
-        for name, (amount, share) in RISES.items():
+        for name, (amount, share) in self.rises.items():
             # The kernel evicts pages of the store at any time, so their peak is compared with the size of the file.
             base, level = ("store", max) if name == "mapped" else (name, statistics.median)
             before = statistics.median(sample[base] for sample in self.samples[-2 * third:-third])

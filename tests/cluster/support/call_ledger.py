@@ -15,6 +15,7 @@ from harness import Failed, check, now, wait_until
 
 WRITERS_MAX, READERS_MAX, NODES_MAX = 4, 3, 64
 CLAIMER_CALLS_PER_S, VISITOR_CALLS_PER_S, READS_PER_S = 150, 30, 40
+RELAXED_HOSTS = () # there, only a write with O_DSYNC is on a majority when it returns
 LOCK_SAFE_S = 9 # a host that is silent for 10 s loses its locks
 CLAIMER, VISITOR, AUDITOR = range(READERS_MAX)
 
@@ -77,6 +78,7 @@ class Writer:
         self.work, self.index, self.directory = work, index, directory
         self.account, self.script = work.ledger.accounts[index], work.script(index)
         self.lock_fd = None
+        self.write_flags = os.O_DSYNC if work.hosts[index] in RELAXED_HOSTS else 0
 
     def run(self, calls_per_s):
         while not self.work.ledger.must_stop:
@@ -105,7 +107,7 @@ class Writer:
 
     def _perform(self, call, descriptors):
         def opened(flags):
-            fd = os.open(call.name, os.O_WRONLY | flags, 0o644, dir_fd=self.directory)
+            fd = os.open(call.name, os.O_WRONLY | flags | self.write_flags, 0o644, dir_fd=self.directory)
             descriptors.callback(os.close, fd)
             return fd
         if call.kind == "create":
