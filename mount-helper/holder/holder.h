@@ -47,6 +47,7 @@ enum holder_message {
     HOLDER_HEALTHY = 'w', /* the takeover succeeded */
     HOLDER_DEPOSIT = 's', /* the daemon will not outlive the holder: give the manager the mount */
     HOLDER_STAY = 'y',    /* from now on, restart a crashed daemon even if no mount is held */
+    HOLDER_LEAVE = 'l',   /* the daemon is stopping: cancels HOLDER_STAY */
     HOLDER_NOTIFY = 't' /* forward a notification to the service manager (mount-helper/holder/manager.h) */
 };
 

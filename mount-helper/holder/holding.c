@@ -187,6 +187,12 @@ void holding_stay(void)
     send_type(HOLDER_STAY);
 }
 
+void holding_leave(void)
+{
+    send_type(HOLDER_LEAVE);
+    holding_drop();
+}
+
 void holding_adopt(int socket)
 {
     if (holder_socket >= 0)

@@ -39,6 +39,8 @@ void holding_drop(void);
 void holding_deposit(void);
 /* Asks the holder to restart a crashed daemon even after the mount has ended. */
 void holding_stay(void);
+/* Notifies the holder that this daemon is stopping, and must not be restarted even if it crashes. */
+void holding_leave(void);
 /* Continues with the holder at the other end of @socket, and sends it the mount. */
 void holding_adopt(int socket);
 /* Notifies the holder that this daemon has completed the takeover. */

@@ -279,6 +279,9 @@ static bool receive_message(struct holder *h)
     case HOLDER_STAY:
         h->stays = true;
         break;
+    case HOLDER_LEAVE:
+        h->stays = false;
+        break;
     case HOLDER_NOTIFY:
         forward_notification(h, bytes + 1);
         break;

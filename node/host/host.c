@@ -92,8 +92,8 @@ void host_stop(struct host *h, const char *why)
     log_event(LOG_INFO, "event=stopping why=%s", why);
     if (!h->restarts) /* otherwise the manager would kill the restarted process */
         holding_notify("STOPPING=1");
-    if (!h->restarts) /* the holder must not restart the daemon, even if it crashes now */
-        holding_drop();
+    if (!h->restarts)
+        holding_leave();
     h->stop_phase = STOP_DRAINING;
     h->stop_ns = clock_now_ns();
     h->defers_departure = host_is_serving(h); /* stop_tick() chooses the moment */

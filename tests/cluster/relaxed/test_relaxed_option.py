@@ -211,6 +211,21 @@ def a_crash_of_the_daemon_after_an_unmount_reports_the_loss(c):
 
 
 @test(up=False)
+def a_daemon_that_is_killed_during_a_stop_is_not_restarted(c):
+    """Without a quorum, the stop waits for the early change."""
+    c.with_options("relaxed").up()
+    with stranded(c, 1):
+        daemon = c.pid(1)
+        holder = run("ps", "-o", "ppid=", daemon).output.strip()
+        os.kill(daemon, signal.SIGTERM)
+        wait_until(lambda: "event=stopping" in c.log(1), 20, "n1 begins to stop")
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(daemon, signal.SIGKILL)
+        wait_until(lambda: run("ps", "-o", "stat=", holder, expect=None).output[:1] in ("", "Z"), 20, "the holder exits")
+    c.start(1)
+
+
+@test(up=False)
 def an_unmount_and_a_stop_repeat_the_report_of_a_refusal(c):
     c.with_options("relaxed").up()
     with stranded(c, 1) as name:
