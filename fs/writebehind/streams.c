@@ -385,14 +385,14 @@ bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, 
     return true;
 }
 
-void streams_on_unfenced(struct streams *s)
+void streams_on_unfenced(struct streams *s, uint64_t slot)
 {
     if (!s->has_errors)
         return;
     LOCK_UNTIL_RETURN(s);
     FOR_EACH_STREAM(s, t)
     {
-        if (t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_LASTS)
+        if (t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_LASTS && t->refused_slot <= slot)
             t->fence = STREAM_FENCE_ENDED;
     }
 }

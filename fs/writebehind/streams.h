@@ -126,8 +126,9 @@ void streams_fail_core(struct streams *s, uint64_t handle);
  * false if the table is full. */
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
                          uint64_t slot, bool is_fenced);
-/* Neither this host nor any of its services is fenced. */
-void streams_on_unfenced(struct streams *s);
+/* Neither this host nor any of its services is fenced in @slot. After a crash, that slot can precede
+ * the refusals. */
+void streams_on_unfenced(struct streams *s, uint64_t slot);
 /* That change was a write. */
 void streams_on_late_write_refused(struct streams *s, uint64_t ino);
 /* Returns the error of @ino if a late write was refused, and otherwise 0. */

@@ -99,7 +99,7 @@ static bool is_fenced(const struct writebehind *w, uint16_t service)
 void writebehind_check_fences(struct writebehind *w)
 {
     if (streams_have_errors(w->streams.table) && !is_fenced(w, SERVICE_ANY))
-        streams_on_unfenced(w->streams.table);
+        streams_on_unfenced(w->streams.table, store_applied(w->edges.store));
 }
 
 /* A refusal that cannot be recorded must not be silent, so it stops the mount. */

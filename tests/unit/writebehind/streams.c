@@ -183,8 +183,10 @@ Test(streams, a_refusal_by_a_fence_fails_every_sync_until_the_fence_ends_and_the
     cr_assert(streams_refuse_late(streams, INO, 0, EIO, 50, true));
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), EIO);
     restart();
+    streams_on_unfenced(streams, 49);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 4), EIO);
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
-    streams_on_unfenced(streams);
+    streams_on_unfenced(streams, 60);
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 3), 0);
@@ -196,7 +198,7 @@ Test(streams, a_fence_does_not_end_the_error_of_a_refusal_with_another_cause)
     for (uint64_t ino = INO; ino < INO + 2; ino++) {
         cr_assert(streams_refuse_late(streams, ino, 0, EIO, 50, ino == INO));
         cr_assert(streams_refuse_late(streams, ino, 0, EIO, 51, ino != INO));
-        streams_on_unfenced(streams);
+        streams_on_unfenced(streams, 60);
         cr_expect_eq(streams_fsync_error(streams, ino, HANDLE), EIO);
         cr_expect_eq(streams_fsync_error(streams, ino, HANDLE + 1), EIO);
     }
