@@ -1,7 +1,7 @@
 """Installations and restarts while the state directory is covered, or its disk is not mounted."""
 from harness import check, test, wait_until
 from machines import service
-from packages import package, released_archive, unpack
+from packages import package
 from returning import cluster, succeeds, warns
 
 EMPTY = "mount -t tmpfs cover /var/lib/paxfs"
@@ -39,10 +39,8 @@ def the_package_advises_no_restart_under_a_copy(package):
 
 @test(needs=package, limit=1800)
 def a_cover_over_a_daemon_of_version_1_0_0_fails_the_installer(package):
-    with cluster(1, package, "archive/install") as (machine,):
-        unpack(machine, released_archive(), "released")
-        for cover in EMPTY, COPY:
-            machine.run("paxfs stop && released/install && paxfs start", timeout=120)
+    for cover in EMPTY, COPY:
+        with cluster(1, package, "released/install") as (machine,):
             install_under(machine, cover)
 
 

@@ -86,6 +86,7 @@ def an_upgrade_repairs_the_links_of_version_1_0_0(machine):
     for name, command in LINKS.items():
         machine.run("cd /etc/systemd/system && mkdir {0}@.service.d && cp app@.service {0}@.service && {1}"
                     .format(name, command))
+    machine.run("paxfs stop && cp -a /var/lib/paxfs /root/state && paxfs start")
     machine.run("archive/install && test -f /usr/share/paxfs/kubernetes.yaml -a -d /usr/share/paxfs/prometheus")
     machine.run("unshare --mount sh -ec 'umount -l /opt; for f in /etc/systemd/system/*@.service.d/*; do "
                 "grep -q Restart=always \"$f\"; done'")
@@ -93,7 +94,8 @@ def an_upgrade_repairs_the_links_of_version_1_0_0(machine):
     for name in LINKS:
         machine.run("systemctl show %s@srv-shared -p Restart | grep =always" % name)
 
-    machine.run("paxfs stop && released/install && paxfs start") # a downgrade keeps the repair
+    # A downgrade keeps the repair. It needs a state from before the rise of the feature level.
+    machine.run("paxfs stop && rm -r /var/lib/paxfs && mv /root/state /var/lib/paxfs && released/install && paxfs start")
     check_service_after_a_boot(machine)
 
 

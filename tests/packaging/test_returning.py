@@ -75,9 +75,8 @@ def after_a_purge_the_installer_fails_and_its_advice_works(package):
 
 @test(needs=package, limit=1800)
 def a_sole_host_that_version_1_0_0_has_purged_fails_the_installer_until_it_is_given_up(package):
-    with cluster(1, package, "archive/install") as (machine,):
-        unpack(machine, released_archive(), "released")
-        machine.run("released/install && paxfs-uninstall --purge", timeout=120)
+    with cluster(1, package, "released/install") as (machine,):
+        machine.run("paxfs-uninstall --purge", timeout=120)
         warns(machine, "archive/install", advice="--update-fstab")
         warns(machine, "archive/install", advice="delete /var/lib/paxfs/condition-before")
         succeeds(machine, "rm /var/lib/paxfs/condition-before && archive/install")

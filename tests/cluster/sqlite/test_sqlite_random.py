@@ -8,7 +8,7 @@ kind occurs once."""
 import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
 
 import early_changes, light_member, outages, seeds
-from full_disks import fill_completely
+from full_disks import fill_with_reserve
 from harness import PAXFS, check, note, run, test, wait_until
 from services import Exited, Services
 from sqlite_programs import use_ofd_locks
@@ -461,7 +461,7 @@ def full_filesystem(r):
     with r.load():
         pass
     r.commit_once()
-    fill_completely(filler)
+    fill_with_reserve(filler)
     r.reached["full filesystems"] += 1
     write_back(index)
     for step in "query", "transaction":
