@@ -58,6 +58,7 @@ class Resources:
         check(c.pid(k) == self.pid, "the daemon of n%d has restarted" % k)
         status = c.status(k)
         memory, space = status["memory"], status["space"]
+        check(memory["allocated_bytes"], "the daemon does not count its heap; use programs that are built with glibc")
         sizes = dict(resident_bytes(self.pid), heap=memory["allocated_bytes"],
                      buffers=memory["bytes_held"] + memory["bytes_clients"] + memory["bytes_queued"],
                      watchers=memory["bound_parts"]["watchers"] + memory["bound_parts"]["diffs"],
