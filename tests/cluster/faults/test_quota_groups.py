@@ -52,7 +52,9 @@ class Subvolume:
         run("mount", "--bind", self.path + "/state", c.state(k))
 
     def limit(self, size, group=None, *options):
-        run("btrfs", "qgroup", "limit", *options, size, *([group] if group else []), self.path)
+        """Some kernels refuse the command on a path whose own subvolume has exceeded a limit."""
+        group = group or "0/" + run("btrfs", "inspect-internal", "rootid", self.path).output.strip()
+        run("btrfs", "qgroup", "limit", *options, size, group, self.top)
         return self
 
     def use_in_sibling(self, size):
