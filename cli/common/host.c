@@ -216,7 +216,7 @@ void host_suggest_mount(const char *state_dir)
     if (mountinfo_at(dir, &taken) == 0)
         snprintf(dir, sizeof dir, "MOUNTPOINT");
     if (geteuid() == 0)
-        puts("to mount at every boot, add --update-fstab to the following paxfs mount");
+        puts("to mount at every boot, add --update-fstab to the first command below");
     advice_print(stdout, "next: paxfs mount %s %s      (or: mount -t paxfs %s %s)",
                  SHELL_WORD(state_dir), SHELL_WORD(dir), SHELL_WORD(state_dir), SHELL_WORD(dir));
 }
