@@ -1,6 +1,7 @@
 #include "fs/fuse/frontend_translate.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include <linux/fuse.h>
 
@@ -8,6 +9,8 @@
 
 /* linux/fuse.h of Debian 12 is older than this. */
 #define UNIQUE_REPEAT (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
+
+#define OLD_COPY_SIZE_MAX 0xfffff000 /* as the kernel limits FUSE_COPY_FILE_RANGE */
 
 uint64_t *translate_other_node(struct fuse_in_header *header)
 {
@@ -59,6 +62,20 @@ static void syncfs_to_fsyncdir(struct fuse_buf *buffer)
     memset(header + 1, 0, sizeof(struct fuse_fsync_in));
 }
 
+/* ENOSYS would normally make the kernel use the old request. But if two copies get that reply at
+ * the same time, Linux 6.18 sends no further copy to this mount, and writes the data instead.
+ *
+ * The arguments are the same. The old reply has 32 bits of size and 32 zero bits, which a
+ * little-endian kernel reads as the new reply. */
+static void narrow_copy(struct fuse_in_header *header)
+{
+    struct fuse_copy_file_range_in *in = (struct fuse_copy_file_range_in *)(header + 1);
+    if (__BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__)
+        return;
+    header->opcode = FUSE_COPY_FILE_RANGE;
+    in->len = MIN(in->len, (uint64_t)OLD_COPY_SIZE_MAX);
+}
+
 struct asked translate_request(struct fuse_buf *buffer, bool setxattr_ext)
 {
     struct fuse_in_header *header = buffer->mem;
@@ -73,6 +90,9 @@ struct asked translate_request(struct fuse_buf *buffer, bool setxattr_ext)
     case OPCODE_STATX: /* its arguments begin as GETATTR's */
         header->opcode = FUSE_GETATTR;
         asked.statx = true;
+        break;
+    case OPCODE_COPY_FILE_RANGE_64:
+        narrow_copy(header);
         break;
     case FUSE_SYNCFS:
         syncfs_to_fsyncdir(buffer);

@@ -1,7 +1,7 @@
 /* fs/fuse/frontend_translate.h: requests that libfuse 3.14 does not know, turned into ones that it
  * does before it sees them. It has no op for O_TMPFILE (Linux 6.2), for statx with a time of
- * birth (6.6) and for syncfs, and does not read what Linux 5.12 and later say beside an ACL that is
- * set. */
+ * birth (6.6), for the 64-bit copy_file_range (6.18) and for syncfs, and does not read what Linux
+ * 5.12 and later say beside an ACL that is set. */
 #ifndef FS_FRONTEND_TRANSLATE_H
 #define FS_FRONTEND_TRANSLATE_H
 

@@ -110,7 +110,7 @@ void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
     case FUSE_COPY_FILE_RANGE:
         copy(fuse, node, body);
         break;
-    case OPCODE_COPY_FILE_RANGE_64: /* as for live files: the kernel then uses its fallback */
+    case OPCODE_COPY_FILE_RANGE_64: /* only on a big-endian machine; the kernel then falls back */
     case FUSE_POLL:
     case FUSE_IOCTL:
         fuse_reply_err(fuse, ENOSYS);

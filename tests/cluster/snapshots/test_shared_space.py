@@ -1,7 +1,8 @@
 """Data that copies and snapshots share is charged and stored once."""
-import os, shutil
+import contextlib, os, shutil, signal, time
 
-from files import KIB, MIB
+import light_member
+from files import KIB, MIB, read, write
 from full_disks import check_all_take_part, small
 from harness import PAXFS, check, free_port, run, test, wait_until
 from snapshots import snapshot, snapshot_json
@@ -69,3 +70,23 @@ def copies_stay_shared_after_a_compaction_and_a_restore_from_a_backup(c):
         stored = int(run("du", "-sB1", "--exclude=wal", state).output.split()[0])
         check(stored < 16 * MIB, "the store from the %s backup takes %d bytes" % (name, stored))
         run(PAXFS, "fsck", state)
+
+
+@test(nodes=1)
+def copies_share_their_data_if_the_first_ones_of_a_mount_are_concurrent(c):
+    """Linux 6.18 stops sending copies to a mount that has refused two of them in the new format."""
+    data = os.urandom(4 * MIB)
+    write(c.mnt(1, "source"), data)
+    before = c.status(1)["space"]["used"]
+    with contextlib.ExitStack() as files:
+        source, *targets = (files.enter_context(open(c.mnt(1, name), mode)).fileno()
+                            for name, mode in [("source", "rb")] + [("copy%d" % i, "wb") for i in range(4)])
+        os.fstat(source)
+        c.signal(1, signal.SIGSTOP)
+        copies = [light_member.start(os.copy_file_range, source, target, len(data), 0, 0) for target in targets]
+        time.sleep(0.2) # the requests queue in the kernel
+        c.signal(1, signal.SIGCONT)
+        check([copy.result() for copy in copies] == [len(data)] * 4, "a copy is short")
+    check(read(c.mnt(1, "copy3")) == data, "a copy has wrong data")
+    growth = c.status(1)["space"]["used"] - before
+    check(growth < MIB, "the copies use %d bytes" % growth)
