@@ -16,7 +16,7 @@ call="$PAXFS_SEED ${0#$PWD/} $*"
 echo "$call" >>calls
 failures=0 result="   Passed"
 [[ ! -e fail || $call != *"$(<fail)"* ]] || failures=1 result="***Failed"
-[[ $call != *--journal*"--without quick"* ]] || tests/cluster/two-tests "$4"
+[[ $call != *--journal*"--without faults"* ]] || tests/cluster/two-tests "$4"
 [[ ! -e edit ]] || echo edited >>"$(<edit)"
 [[ $0 != *ctest ]] || echo "1/1 Test #7: model_a .....$result    0.01 sec"
 [[ $failures = 0 ]] || echo "100% tests passed, 0 tests failed out of 9" # in the output of the failed program

@@ -57,9 +57,12 @@ def feature_tests(tests, feature):
 
 
 def matching(tests, names):
-    """The tests whose "file.function" contains one of @names. A name with a dot matches only at the start.
+    """The tests whose "file.function" contains one of @names. A name with a dot matches only at the start,
+    and one that ends with a slash matches the tests in that folder.
     A name that matches no test is an error, so that a renamed test cannot silently leave a selection."""
     def matches(name, module, function):
+        if name.endswith("/"):
+            return os.path.dirname(declared(module, "__file__")).endswith("/" + name[:-1])
         full = full_name(module, function)
         return full.startswith(name) if "." in name else name in full
 
