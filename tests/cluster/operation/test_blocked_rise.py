@@ -1,5 +1,5 @@
 """A member that cannot promise the next feature level delays its rise, and affects nothing else."""
-import contextlib, os, time
+import contextlib, functools, os, time
 from concurrent.futures import ThreadPoolExecutor
 
 import harness, light_member
@@ -40,11 +40,11 @@ def mounted_read_only(path):
         run("umount", path)
 
 
-def refusals_beside_a_writer(c, writer, *askers):
-    """Runs `upgrade finish` on the nodes @askers, and returns their errors. The writer must keep write-behind."""
+def beside_a_writer(c, writer, *functions):
+    """Runs @functions concurrently, and returns their results. The writer must keep write-behind meanwhile."""
     with open(c.claim(writer, "own") + "/log", "ab", buffering=0) as log, ThreadPoolExecutor() as pool:
         before, count = c.changes_made(writer), 0
-        commands = [pool.submit(finish, c, k, expect=1) for k in askers]
+        commands = [pool.submit(function) for function in functions]
         while not all(command.done() for command in commands):
             log.write(b"line\n")
             count += 1
@@ -52,6 +52,11 @@ def refusals_beside_a_writer(c, writer, *askers):
         behind = c.changes_made(writer) - before
     check(behind > count / 2, "only %d of %d appends used write-behind" % (behind, count))
     return [command.result() for command in commands]
+
+
+def refusals_beside_a_writer(c, writer, *askers):
+    """Runs `upgrade finish` on the nodes @askers, and returns their errors."""
+    return beside_a_writer(c, writer, *(functools.partial(finish, c, k, expect=1) for k in askers))
 
 
 def check_says(text, *parts):
@@ -143,16 +148,17 @@ def a_light_member_finishes_the_upgrade_beside_a_claim(c: harness.Cluster) -> No
 
 @test(up=False, limit=240)
 def a_host_of_version_1_0_0_that_cannot_promise_delays_only_the_rise(c: harness.Cluster) -> None:
+    """`upgrade finish` would ask for the current feature level, so the automatic rise must choose level 15."""
     older, last = released_programs(c, LAST_OF_14), released_programs(c, LAST)
     c.give_disk(BLOCKED, DISK_SIZE)
     older.up()
     wait_until(lambda: all(level(c, k) == 14 for k in c.numbers()), 20, "feature level 14")
-    open(c.mnt(1, "file"), "w").close()
     with immutable(c.state(BLOCKED, "config")):
         for k in c.numbers():
             c.stop(k)
             (last if k == BLOCKED else c).start(k)
+        wait_until(lambda: "event=level_not_noted level=15" in c.log(BLOCKED), 20, "the automatic rise has begun")
         await_connections(c)
-        check_says(refusals_beside_a_writer(c, 2, 1)[0], "n3 has not written feature level 15")
+        beside_a_writer(c, 2, lambda: time.sleep(5))
         check([level(c, k) for k in c.numbers()] == [14] * 3, "the level has risen without a promise")
-    finish_again(c, 15)
+    await_level(c, 15)
