@@ -89,11 +89,11 @@ void host_stop(struct host *h, const char *why)
     pthread_t watchdog;
     if (pthread_create(&watchdog, NULL, force_stop, h) == 0)
         pthread_detach(watchdog);
-    log_event(LOG_INFO, "event=stopping why=%s", why);
     if (!h->restarts) /* otherwise the manager would kill the restarted process */
         holding_notify("STOPPING=1");
     if (!h->restarts)
         holding_leave();
+    log_event(LOG_INFO, "event=stopping why=%s", why);
     h->stop_phase = STOP_DRAINING;
     h->stop_ns = clock_now_ns();
     h->defers_departure = host_is_serving(h); /* stop_tick() chooses the moment */
