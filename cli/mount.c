@@ -331,7 +331,7 @@ static void sync_before_unmount(const char *dir)
             "yet; keep this host running until '%s' shows an empty write-behind buffer.",
             dir, rc == -ETIMEDOUT ? "no majority completed it within 5 s" : strerror(-rc),
             COMMAND("status"));
-    can_stop_warn_of_refusals(mount.source);
+    can_stop_warn_of_unmount(mount.source, rc == 0);
 }
 
 int command_umount(int argc, char **argv)

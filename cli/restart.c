@@ -193,7 +193,7 @@ int command_restart(int argc, char **argv)
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED, is_mount_kept;
     struct admin_response status;
     if (!was_mounted && daemon_status(state_dir, &status) == 0) {
-        can_stop_warn_of_early_changes(&status.result);
+        can_stop_warn_of_early_changes(state_dir, &status.result);
         admin_response_deinit(&status);
     }
     if (!restart_with_holder(state_dir, &is_mount_kept))

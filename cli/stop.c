@@ -66,7 +66,7 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
-    can_stop_warn_of_early_changes(&status.result);
+    can_stop_warn_of_early_changes(state_dir, &status.result);
     warn_of_closed_port(&status.result);
     admin_response_deinit(&status);
 }

@@ -76,22 +76,43 @@ static void warn_of_refusals(const msgpack_object *status)
     }
 }
 
-void can_stop_warn_of_refusals(const char *state_dir)
+static bool has_unconfirmed_early_changes(const msgpack_object *status)
+{
+    return admin_get_u64(admin_get(status, "ahead"), "early_unconfirmed", 0) > 0;
+}
+
+void can_stop_warn_of_unmount(const char *state_dir, bool is_synced)
 {
     struct admin_response status;
     if (daemon_status(state_dir, &status) < 0)
         return;
     warn_of_refusals(&status.result);
+    if (!is_synced && has_unconfirmed_early_changes(&status.result))
+        complain("warning: with the option relaxed, some writes have returned, but only this host "
+                 "has them; do not stop or restart the daemon until it has sent them");
     admin_response_deinit(&status);
 }
 
-void can_stop_warn_of_early_changes(const msgpack_object *status)
+/* The status cannot tell a recent change that is stranded from one that is about to be sent. */
+static bool are_early_changes_stranded(const char *state_dir)
 {
-    const msgpack_object *ahead = admin_get(status, "ahead");
+    struct admin_response status;
+    poll(NULL, 0, EARLY_AGE_MS);
+    if (daemon_status(state_dir, &status) < 0)
+        return true;
+    bool are_stranded =
+        has_unconfirmed_early_changes(&status.result) &&
+        admin_get_u64(admin_get(&status.result, "ahead"), "buffered_oldest_ms", 0) >= EARLY_AGE_MS;
+    admin_response_deinit(&status);
+    return are_stranded;
+}
+
+void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object *status)
+{
     warn_of_refusals(status);
-    if (admin_get_u64(ahead, "early_unconfirmed", 0) > 0 &&
-        admin_get_u64(ahead, "buffered_oldest_ms", 0) > EARLY_AGE_MS)
+    if (has_unconfirmed_early_changes(status) && are_early_changes_stranded(state_dir))
         complain("warning: with the option relaxed, writes have returned that no majority has "
-                 "confirmed, and they can be lost; after the next start, look for the events "
-                 "write_refused in the daemon's log");
+                 "confirmed, and they can be lost; after the next start, look for refused files in "
+                 "%s, and for the events write_refused in the daemon's log",
+                 COMMAND("status"));
 }

@@ -1,4 +1,4 @@
-/* cli/common/can_stop.h: `paxfs status --can-stop`, and the warning before a stop or an unmount. */
+/* cli/common/can_stop.h: `paxfs status --can-stop`, and the warnings of a stop or an unmount. */
 #ifndef CLI_COMMON_CAN_STOP_H
 #define CLI_COMMON_CAN_STOP_H
 
@@ -13,10 +13,11 @@ void can_stop_await_evidence(void);
 int can_stop_exit(const msgpack_object *status);
 void can_stop_print(FILE *out, const msgpack_object *status);
 /* Repeats the report of refused writes, which ends with the daemon. With the mount option
- * `relaxed`, the program that made them may have received no error. */
-void can_stop_warn_of_refusals(const char *state_dir);
+ * `relaxed`, the program that made them may have received no error. Unless the mount has just been
+ * synced, also warns of early changes that the daemon has yet to send. */
+void can_stop_warn_of_unmount(const char *state_dir, bool is_synced);
 /* The daemon is about to exit without passing a mount to the next one, which then cannot write its
- * early changes late. Also repeats that report. */
-void can_stop_warn_of_early_changes(const msgpack_object *status);
+ * early changes late. Also repeats the report of refused writes. */
+void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object *status);
 
 #endif

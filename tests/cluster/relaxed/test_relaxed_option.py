@@ -98,6 +98,7 @@ def beside_the_last_release_the_option_waits_for_its_feature_level(c):
     check(INACTIVE in output and "feature level 16" in output, output)
     wait_until(lambda: list(reasons(c, 1)) == ["relaxed_inactive"], 20, "n1 reports only relaxed_inactive")
     check(INACTIVE in paxfs(c, 1, "status").output, status_text(c, 1))
+    check("option relaxed" not in paxfs(c, 1, "ahead").output, "paxfs ahead names a risk of the inactive option")
     check(not any(member["relaxed"] for member in c.status(1)["members"]), "a member uses the option")
 
     c.stop(3)
@@ -171,6 +172,7 @@ def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         output = run(PAXFS, "umount", c.mnt(1)).output
         check("cannot sync" in output and "keep this host running" in output, output)
+        check("do not stop or restart the daemon" in output, output)
     wait_until(lambda: ahead(c, 1, "late_changes") == 1, 30, "the write is late")
     check(read(c.mnt(2, name)) == EARLY, "the write is lost")
 
@@ -185,6 +187,41 @@ def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
     c.start(1)
     await_refusal(c, 1, name, "the mount ended before the changes could be sent")
     check("event=write_refused" in c.log(1), "the log lacks the event")
+
+
+@test(up=False)
+def a_stop_directly_after_a_stranded_write_warns(c):
+    """The write is so recent that the status does not yet show an outage."""
+    c.with_options("relaxed").up()
+    with stranded(c, 1) as name:
+        output = paxfs(c, 1, "stop").output
+        check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
+    check("with the option relaxed" in output, output)
+    c.start(1)
+    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+
+
+@test(up=False)
+def a_stop_after_a_sync_prints_no_warning(c):
+    def is_early():
+        write(path, EARLY, 0)
+        return ahead(c, 1, "early_changes") > 0
+    c.with_options("relaxed").up()
+    path = c.claim(1, "log") + "/file"
+    write(path, OLD)
+    wait_until(is_early, 20, "n1 replies early")
+    run("sync", "-d", path)
+    output = paxfs(c, 1, "stop").output
+    check("option relaxed" not in output, output)
+
+
+@test(up=False)
+def ahead_names_the_risk_only_if_the_option_has_an_effect(c):
+    c.with_options("relaxed").up()
+    wait_until(lambda: "with the option relaxed" in paxfs(c, 1, "ahead").output, 20, "paxfs ahead names the risk")
+    c.mount_with(1, "relaxed,sync")
+    output = paxfs(c, 1, "ahead").output
+    check("the mount has the option sync" in output and "option relaxed" not in output, output)
 
 
 @test(up=False)
