@@ -1,5 +1,5 @@
 """Wrong options, directories, ports, logs and bytes: a clear line, a proper exit code, nothing lost."""
-import glob, json, os, random, shutil, signal, socket, stat, struct
+import glob, json, os, random, re, shutil, signal, socket, stat, struct
 
 from harness import MOUNT, PAXFS, PAXFSD, check, note, run, test, wait_until
 from writers import Load
@@ -42,7 +42,7 @@ def wrong_options_are_named(c):
         check(not os.path.exists(state + "-x"), "a failed init left a directory")
     check(run(PAXFS, "version").output == run(PAXFS, "--version").output, "paxfs version")
     for program in (PAXFS, PAXFSD, MOUNT):
-        check("0." in run(program, "--version").output, "%s --version" % program)
+        check(re.search(r" \d+\.\d+\.\d+\b", run(program, "--version").output), "%s --version" % program)
         check("usage" in run(program, "--help").output, "%s --help" % program)
 
 
