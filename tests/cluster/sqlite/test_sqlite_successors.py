@@ -596,7 +596,8 @@ def transactions_and_repeated_closes_do_not_search_the_descriptors(c):
         wal.old.close()
         wal.old.order(wal.orders)
         for s in wal, journal:
-            s.old.process.call(os.dup2, 1, 777)
+            for fd in range(500, 778): # the search for io_uring, which recurs each second, reads the first 256
+                s.old.process.call(os.dup2, 1, fd)
         with subprocess.Popen(["strace", "-f", "-o", trace, "-e", "trace=readlinkat", "-p", str(c.pid(HOME))],
                               stderr=subprocess.PIPE) as tracer:
             try:
