@@ -204,18 +204,23 @@ def write_back(path):
         call(libc.sync_file_range, f.fileno(), 0, 0, 7)
 
 
-def commit_across_full_filesystem(c, services, fill):
-    """Returns a process that has committed 100 rows, and whose index was written back while nothing was free."""
+def reuse_wal():
+    """The next 50 commits then need no new space."""
+    own["db"].execute("CREATE TABLE padding AS SELECT zeroblob(200000)")
+    own["db"].execute("PRAGMA wal_checkpoint(RESTART)")
+
+
+def connect_and_fill(c, services, fill):
+    """Returns a process that has committed 50 rows. A copy shares its index, whose writeback therefore needs space.
+    The index is not modified during the fill, because a busy kernel would write it back too early."""
     path = c.mnt(1, "db")
     process = services.new().process()
     process.call(connect, path)
     process.call(commit, 0, 50)
+    process.call(reuse_wal)
     write_back(path + "-shm")
-    outages.paxfs(c, 1, "snapshot", "create", "shared")
-    process.call(commit, 50, 50)
+    run("cp", path + "-shm", c.mnt(1, "copy"))
     fill(c.mnt(2, "filler"))
-    write_back(path + "-shm")
-    os.unlink(c.mnt(2, "filler"))
     return process
 
 
@@ -223,14 +228,19 @@ def commit_across_full_filesystem(c, services, fill):
 def sqlite_loses_no_commit_when_its_index_is_refused(c):
     small(c)
     with Services() as services:
-        process, count = commit_across_full_filesystem(c, services, fill_with_reserve), 100
+        process, count = connect_and_fill(c, services, fill_with_reserve), 50
         with contextlib.suppress(Exited, sqlite3.Error):
-            for _ in range(20):
+            while count < 120:
+                if count == 100:
+                    write_back(c.mnt(1, "db-shm"))
+                    os.unlink(c.mnt(2, "filler"))
                 check(process.call(count_rows) == count, "SQLite has lost commits")
                 process.call(commit, count, 1)
                 count += 1
         check("event=writeback_refused" in c.log(1), "the writeback was not refused")
         process.end()
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(c.mnt(2, "filler"))
         successor = services.new().process()
         successor.call(connect, c.mnt(1, "db"))
         check(successor.call(count_rows) in (count, count + 1), "the successor lacks commits")
@@ -240,6 +250,9 @@ def sqlite_loses_no_commit_when_its_index_is_refused(c):
 def sqlite_continues_because_its_index_can_use_the_reserve(c):
     small(c)
     with Services() as services:
-        process = commit_across_full_filesystem(c, services, fill_completely)
+        process = connect_and_fill(c, services, fill_completely)
+        process.call(commit, 50, 50)
+        write_back(c.mnt(1, "db-shm"))
+        os.unlink(c.mnt(2, "filler"))
         process.call(commit, 100, 1)
         check(process.call(count_rows) == 101, "SQLite has lost commits")
