@@ -93,7 +93,7 @@ def three_hosts(package, *units):
             yield cluster
         except Exception:
             for machine in cluster:
-                print(machine.run("journalctl --no-pager -n 30" + "".join(" -u " + unit for unit in units)).output)
+                print(machine.run("journalctl --no-pager -n 200" + "".join(" -u " + unit for unit in units)).output)
             raise
 
 
