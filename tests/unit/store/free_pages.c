@@ -5,9 +5,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#ifdef __SANITIZE_ADDRESS__
-#include <sanitizer/lsan_interface.h>
-#endif
 
 #include "base/prng.h"
 #include "fs/store/maintenance/free_pages.h"
@@ -410,19 +407,6 @@ static uint64_t allocated_bytes(void)
     return (uint64_t)status.st_blocks * 512;
 }
 
-/* LMDB 0.9.24 leaks 1 MiB in each transaction with a value of about 256 MiB (ITS#9155). The other
- * tests check the same code of paxfs for leaks, with shorter runs. */
-static void expect_leaks_of_lmdb(bool is_expected)
-{
-    (void)is_expected;
-#if defined(__SANITIZE_ADDRESS__) && MDB_VERSION_FULL < MDB_VERINT(0, 9, 25)
-    if (is_expected)
-        __lsan_disable();
-    else
-        __lsan_enable();
-#endif
-}
-
 /* The oldest lists have two long runs, and the aged file takes 41 MiB of the first. Returns the
  * result of a step, which must not write the values that it reserves. */
 static int sort_with_long_runs(size_t first_mib, size_t second_mib)
@@ -430,15 +414,11 @@ static int sort_with_long_runs(size_t first_mib, size_t second_mib)
     for (int i = 0; i < 400; i++) /* the lists of the runs take the numbers of earlier commits */
         op_chmod(&f, ROOT, 0755);
     settle();
-    expect_leaks_of_lmdb(true);
     append_free_run('x', first_mib);
     append_free_run('y', second_mib);
-    expect_leaks_of_lmdb(false);
     age_and_empty();
     uint64_t before = allocated_bytes();
-    expect_leaks_of_lmdb(true);
     int rc = sort();
-    expect_leaks_of_lmdb(false);
     cr_expect_lt(allocated_bytes(), before + 8 * MIB);
     return rc;
 }
