@@ -111,7 +111,7 @@ if(TARGET lock_hooks)
 endif()
 target_link_options(unit_fetches PRIVATE -Wl,--wrap=queue_take_one_wait)
 target_link_options(unit_full_disk PRIVATE -Wl,--wrap=mdb_txn_commit)
-target_link_options(unit_free_pages PRIVATE -Wl,--wrap=mdb_txn_commit,--wrap=mdb_reader_list)
+target_link_options(unit_free_pages PRIVATE -Wl,--wrap=mdb_txn_commit,--wrap=mdb_reader_list,--wrap=mdb_put)
 target_link_options(unit_snapshot PRIVATE -Wl,--wrap=mdb_cursor_get)
 target_link_options(unit_reader_slot PRIVATE -Wl,--wrap=mdb_txn_id)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_submit,--wrap=admin_reply_error

@@ -26,8 +26,8 @@ enum {
     PLANS_MAX = 4,         /* attempts to narrow the window */
     RESERVATIONS_MAX = 32, /* their records fit into the only page of the main database */
     /* Before LMDB stores a value of about 256 MiB, it writes the transaction's earlier values to
-     * the disk. Only the first reservation may therefore be longer than this. */
-    LATER_RUN_PAGES_MAX = 250 * (1 << 20) / FORMAT_PAGE_SIZE,
+     * the disk, and version 0.9.24 leaks 1 MiB (ITS#9155). No reservation is longer than this. */
+    RUN_PAGES_MAX = 250 * (1 << 20) / FORMAT_PAGE_SIZE,
     /* A sort must remove a quarter of the runs, and one run for this many pages. */
     PAGES_PER_SAVED_RUN = 64,
     SAVED_RUNS_MIN = 16,
@@ -46,6 +46,7 @@ struct window {
     struct run *runs; /* room for PAGES_MAX */
     size_t run_count;
     uint64_t lists, pages;
+    uint64_t usable_lists;  /* the next list would complete a run of more than RUN_PAGES_MAX */
     uint64_t unsorted_runs; /* in the order in which LMDB would use the pages without a sort */
     bool has_work_left;     /* WORK_MAX has excluded further lists */
 };
@@ -89,8 +90,10 @@ static void add_list(struct window *w, MDB_val list)
             continue; /* the sort copies the page of the main database there */
         uint64_t page = number_at(list, i);
         struct run *last = w->run_count ? &w->runs[w->run_count - 1] : NULL;
-        if (last && last->first + last->count == page)
-            *last = (struct run){last->first, last->count + 1, (uint32_t)w->lists};
+        bool is_adjacent = last && last->first + last->count == page;
+        w->unsorted_runs += !is_adjacent;
+        if (is_adjacent && last->lists == w->lists)
+            last->count++;
         else
             w->runs[w->run_count++] = (struct run){page, 1, (uint32_t)w->lists};
     }
@@ -137,10 +140,37 @@ static int compare_addresses(const void *a, const void *b)
     return (x->first > y->first) - (x->first < y->first);
 }
 
-/* Joins adjacent runs. */
+/* Whether the first @lists lists together contain a run of more than RUN_PAGES_MAX. The runs must
+ * be in the order of their addresses, and not yet joined. */
+static bool has_long_run(const struct window *w, uint64_t lists)
+{
+    uint64_t first = 0, end = 0;
+    for (size_t i = 0; i < w->run_count && end - first <= RUN_PAGES_MAX; i++) {
+        if (w->runs[i].lists > lists)
+            continue;
+        if (w->runs[i].first != end)
+            first = w->runs[i].first;
+        end = w->runs[i].first + w->runs[i].count;
+    }
+    return end - first > RUN_PAGES_MAX;
+}
+
+static uint64_t count_usable_lists(const struct window *w)
+{
+    uint64_t usable = 0, too_many = w->lists + 1;
+    while (too_many - usable > 1) {
+        uint64_t middle = (usable + too_many) / 2;
+        if (has_long_run(w, middle))
+            too_many = middle;
+        else
+            usable = middle;
+    }
+    return usable;
+}
+
+/* Joins adjacent runs, which must be in the order of their addresses. */
 static void join_runs(struct window *w)
 {
-    qsort(w->runs, w->run_count, sizeof *w->runs, compare_addresses);
     size_t count = 0;
     for (size_t i = 0; i < w->run_count; i++) {
         struct run next = w->runs[i], *last = count ? &w->runs[count - 1] : NULL;
@@ -169,7 +199,8 @@ static int read_window(const struct store *s, uint64_t lists_max, struct window 
         mdb_cursor_close(cursor);
     }
     mdb_txn_abort(txn);
-    w->unsorted_runs = w->run_count;
+    qsort(w->runs, w->run_count, sizeof *w->runs, compare_addresses);
+    w->usable_lists = count_usable_lists(w);
     join_runs(w);
     return store_errno(rc);
 }
@@ -210,8 +241,6 @@ static uint64_t choose_reservations(const struct window *w, struct reservations 
         struct run next = r->runs[r->count];
         if (next.count < 2 || next.lists > loaded + (uint64_t)SEARCH_LISTS * next.count)
             break;
-        if (r->count > 0 && next.count > LATER_RUN_PAGES_MAX)
-            break;
         loaded = next.lists > loaded ? next.lists : loaded;
     }
     return r->count > 0 ? loaded : (uint64_t)SEARCH_LISTS * r->runs[0].count;
@@ -237,7 +266,7 @@ static int plan(const struct store *s, struct window *w, struct reservations *r)
         has_work_left = has_work_left || w->has_work_left;
         if (rc || !is_worth_sorting(w, has_work_left))
             return rc;
-        lists = choose_reservations(w, r);
+        lists = w->usable_lists < w->lists ? w->usable_lists : choose_reservations(w, r);
         if (lists >= w->lists)
             return r->count > 0;
     }

@@ -31,6 +31,7 @@ static bool hides_readers;
 
 typeof(mdb_txn_commit) __real_mdb_txn_commit, __wrap_mdb_txn_commit;    // NOLINT(cert-dcl51-cpp)
 typeof(mdb_reader_list) __real_mdb_reader_list, __wrap_mdb_reader_list; // NOLINT(cert-dcl51-cpp)
+typeof(mdb_put) __real_mdb_put, __wrap_mdb_put;                         // NOLINT(cert-dcl51-cpp)
 
 int __wrap_mdb_txn_commit(MDB_txn *txn) // NOLINT(cert-dcl51-cpp)
 {
@@ -43,6 +44,13 @@ int __wrap_mdb_txn_commit(MDB_txn *txn) // NOLINT(cert-dcl51-cpp)
 int __wrap_mdb_reader_list(MDB_env *env, MDB_msg_func *func, void *ctx) // NOLINT(cert-dcl51-cpp)
 {
     return hides_readers ? 0 : __real_mdb_reader_list(env, func, ctx);
+}
+
+// NOLINTNEXTLINE(cert-dcl51-cpp)
+int __wrap_mdb_put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value, unsigned flags)
+{
+    cr_assert_leq(value->mv_size, 250 * MIB, "LMDB 0.9.24 leaks memory for a longer value");
+    return __real_mdb_put(txn, dbi, key, value, flags);
 }
 
 static void setup(void)
@@ -382,21 +390,56 @@ Test(free_pages, thousands_of_lists_are_merged_in_several_steps)
     cr_expect_leq(data_runs() / LARGE_MIB, RUNS_PER_MIB_MAX);
 }
 
-static void reserve(char key, size_t mib)
+/* ---- long runs ---- */
+
+/* The keys of the values from which the runs are made. */
+enum { FIRST_RUN = 0, SECOND_RUN = 2, LAST_VALUE = 4, BETWEEN_RUNS = 5, SINGLE_PAGE_COUNT = 2000 };
+
+static void reserve(uint32_t key, size_t size)
 {
-    MDB_val value = {.mv_size = mib * MIB};
-    cr_assert_eq(
-        mdb_put(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){1, &key}, &value, MDB_RESERVE), 0);
+    MDB_val value = {.mv_size = size};
+    cr_assert_eq(mdb_put(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){sizeof key, &key}, &value,
+                         MDB_RESERVE),
+                 0);
 }
 
-/* Appends free pages that are a hole in the file. The value @key separates them from later ones. */
-static void append_free_run(char key, size_t mib)
+static void release(uint32_t key)
 {
+    cr_assert_eq(mdb_del(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){sizeof key, &key}, NULL),
+                 0);
+}
+
+/* Puts two long runs into the oldest lists. They are holes in the file, and @count values of
+ * @size bytes lie between them. */
+static void append_free_runs(size_t first_mib, size_t second_mib, uint32_t count, size_t size)
+{
+    for (int i = 0; i < 400; i++) /* the lists of the runs take the numbers of earlier commits */
+        op_chmod(&f, ROOT, 0755);
+    settle();
     cr_assert_eq(store_begin(f.store), 0);
-    reserve(0, mib);
-    reserve(key, 16);
-    cr_assert_eq(mdb_del(f.store->txn, TRANSACTION_MAIN_DBI, &(MDB_val){1, ""}, NULL), 0);
+    reserve(FIRST_RUN, first_mib * MIB / 2);
+    reserve(FIRST_RUN + 1, first_mib * MIB / 2);
+    for (uint32_t i = 0; i < count; i++)
+        reserve(BETWEEN_RUNS + i, size);
+    reserve(SECOND_RUN, second_mib * MIB / 2);
+    reserve(SECOND_RUN + 1, second_mib * MIB / 2);
+    reserve(LAST_VALUE, 16 * MIB);
+    for (uint32_t key = FIRST_RUN; key < LAST_VALUE; key++)
+        release(key);
     cr_assert_eq(store_commit_unchanged(f.store), 0);
+}
+
+/* No list receives two adjacent pages. */
+static void free_the_pages_between_the_runs(void)
+{
+    enum { COMMITS = 100 };
+    for (uint32_t commit = 0; commit < COMMITS; commit++) {
+        cr_assert_eq(store_begin(f.store), 0);
+        for (uint32_t i = commit * 37 % COMMITS; i < SINGLE_PAGE_COUNT; i += COMMITS)
+            release(BETWEEN_RUNS + i);
+        cr_assert_eq(store_commit_unchanged(f.store), 0);
+    }
+    settle();
 }
 
 static uint64_t allocated_bytes(void)
@@ -407,32 +450,41 @@ static uint64_t allocated_bytes(void)
     return (uint64_t)status.st_blocks * 512;
 }
 
-/* The oldest lists have two long runs, and the aged file takes 41 MiB of the first. Returns the
- * result of a step, which must not write the values that it reserves. */
-static int sort_with_long_runs(size_t first_mib, size_t second_mib)
+/* Returns the result of a step, which must not write the values that it reserves. */
+static int sort_without_writing(void)
 {
-    for (int i = 0; i < 400; i++) /* the lists of the runs take the numbers of earlier commits */
-        op_chmod(&f, ROOT, 0755);
-    settle();
-    append_free_run('x', first_mib);
-    append_free_run('y', second_mib);
-    age_and_empty();
     uint64_t before = allocated_bytes();
     int rc = sort();
     cr_expect_lt(allocated_bytes(), before + 8 * MIB);
     return rc;
 }
 
-Test(free_pages, a_second_run_below_250_mib_is_reserved_and_not_written)
+Test(free_pages, two_runs_below_250_mib_are_reserved_and_not_written)
 {
-    cr_expect_eq(sort_with_long_runs(285, 330), 1);
+    append_free_runs(248, 248, 1, 16 * MIB);
+    age_and_empty();
+    cr_expect_eq(sort_without_writing(), 1);
 }
 
-/* The later lists are not needed until new files have shortened one of the runs. */
-Test(free_pages, a_second_run_above_256_mib_ends_the_search)
+/* The later lists are not needed until new files have shortened the run. */
+Test(free_pages, a_run_above_250_mib_ends_the_search)
 {
-    cr_expect_eq(sort_with_long_runs(320, 330), 0);
+    append_free_runs(100, 254, 1, 16 * MIB);
+    age_and_empty();
+    cr_expect_eq(sort_without_writing(), 0);
 }
+
+Test(free_pages, lists_are_merged_up_to_the_one_that_would_join_two_long_runs)
+{
+    append_free_runs(140, 140, SINGLE_PAGE_COUNT, BODY_PIECE_SIZE);
+    free_the_pages_between_the_runs();
+    cr_assert_gt(free_lists().runs, SINGLE_PAGE_COUNT);
+    cr_expect_eq(sort_without_writing(), 1);
+    cr_expect_lt(free_lists().runs, SINGLE_PAGE_COUNT / 10);
+    cr_expect_eq(sort(), 0);
+}
+
+/* ---- the store thread ---- */
 
 static void ignore_progress(void *context)
 {
