@@ -88,8 +88,8 @@ void can_stop_warn_of_unmount(const char *state_dir, bool is_synced)
         return;
     warn_of_refusals(&status.result);
     if (!is_synced && has_unconfirmed_early_changes(&status.result))
-        complain("warning: with the option relaxed, some writes have returned, but only this host "
-                 "has them; do not stop or restart the daemon until it has sent them");
+        complain("warning: with the option relaxed, writes have returned that no majority has "
+                 "confirmed; do not stop or restart the daemon until it has sent them");
     admin_response_deinit(&status);
 }
 
