@@ -294,14 +294,14 @@ static void on_result(void *context, const struct command *command, uint64_t dec
         history_on_answered(h->history, n->slot_announced, asked_ns, submitted_ns);
 }
 
-static void before_data(void *context, const struct fs_change *change)
+static void before_commit(void *context, const struct fs_change *change)
 {
     struct host *h = &((struct node *)context)->host;
     if (change->author == h->config.node_id)
         return;
     pthread_mutex_lock(&h->mount.lock);
     if (h->mount.frontend)
-        frontend_before_foreign_data(h->mount.frontend, change->ino);
+        frontend_before_foreign_change(h->mount.frontend, change);
     pthread_mutex_unlock(&h->mount.lock);
 }
 
@@ -450,7 +450,7 @@ struct store_thread_callbacks threads_store_callbacks(struct node *n)
                                            .on_applied = on_applied,
                                            .on_result = on_result,
                                            .on_change = threads_on_change,
-                                           .before_data = before_data,
+                                           .before_commit = before_commit,
                                            .on_told = on_told,
                                            .on_progress = on_progress,
                                            .on_repaired = on_repaired,

@@ -176,8 +176,9 @@ bool frontend_has_stale_readers(const struct frontend *f);
 /* From the store thread: all is told of every slot up to @slot. */
 void frontend_on_applied(struct frontend *f, uint64_t slot);
 
-/* From the store thread, before it commits another host's change to the data of @ino. */
-void frontend_before_foreign_data(struct frontend *f, uint64_t ino);
+/* From the store thread, before it commits another host's change to a file's data, or its move of a
+ * directory to another parent. */
+void frontend_before_foreign_change(struct frontend *f, const struct fs_change *change);
 /* From the store thread, in slot order, after the commit; a slot's own completion comes first. */
 void frontend_on_change(struct frontend *f, const struct fs_change *change);
 /* A transferred state is about to replace the store, whose thread is paused. */

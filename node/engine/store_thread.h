@@ -46,11 +46,13 @@ struct store_thread_callbacks {
                        const struct store_applied *result);
     void (*on_result)(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result);
-    /* A file's FS_MTIME_SET or truncation also comes before the commit, which may yet fail: no read
-     * may find the new state before the frontend knows of it (fs/fuse/cache/pages.h). */
+    /* FS_RIGHTS_SET, and a file's FS_MTIME_SET or truncation, also come before the commit, which may
+     * yet fail: no read may find the new state before the frontend knows of it
+     * (fs/fuse/cache/pages.h, fs/fuse/ops/rights.h). */
     void (*on_change)(void *context, const struct fs_change *change);
-    /* Each FS_DATA, before its commit. May be NULL. */
-    void (*before_data)(void *context, const struct fs_change *change);
+    /* Each FS_DATA and each move of a directory to another parent, before each attempt to commit
+     * it. The change has no valid name yet. May be NULL. */
+    void (*before_commit)(void *context, const struct fs_change *change);
     /* All is told of every slot up to @slot. From the store thread; may be NULL. */
     void (*on_told)(void *context, uint64_t slot);
     /* store_applied() or store_checkpointed() moved. From either thread. */

@@ -493,11 +493,18 @@ bool frontend_stop(struct frontend *f)
 
 /* ---- from the node ---- */
 
-void frontend_before_foreign_data(struct frontend *f, uint64_t ino)
+void frontend_before_foreign_change(struct frontend *f, const struct fs_change *change)
 {
-    pages_before_change(f->caches.pages, ino);
+    if (change->is_moved_dir) {
+        /* A lookup can find the new name before frontend_on_change() runs, and must know of the
+         * move (fs/fuse/ops/node_ids.h). That function records the move again, because a lookup of
+         * the old name can have cleared the record meanwhile. */
+        inode_refs_moved(f->config.inodes, change->ino, change->parent);
+        return;
+    }
+    pages_before_change(f->caches.pages, change->ino);
     /* Also if the kernel does not hold it: a reply with the old size may be under way. */
-    doubted_sizes_add(&f->doubted_sizes, ino);
+    doubted_sizes_add(&f->doubted_sizes, change->ino);
 }
 
 void frontend_before_install(struct frontend *f)

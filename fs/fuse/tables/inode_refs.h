@@ -37,7 +37,7 @@ enum { INODE_ALIASES_MAX = 63, INODE_NODES_MAX = INODE_ALIASES_MAX + 2 };
 /* The moves of a directory by other hosts since the kernel last placed its dentry. */
 struct inode_moves {
     uint64_t first_parent; /* before the first move; 0 if there was none */
-    uint32_t count;        /* of all moves while the kernel has held the inode */
+    uint32_t count;        /* of all calls of inode_refs_moved() while the kernel held the inode */
     uint32_t forgets;      /* number of FORGET requests for the real node ID */
     bool has_alias;        /* the kernel holds an alias from inode_refs_new_alias() */
 };
@@ -74,7 +74,7 @@ bool inode_refs_holds(struct inode_refs *refs, uint64_t ino);
  * mark. */
 void inode_refs_mark(struct inode_refs *refs, uint64_t ino);
 bool inode_refs_is_marked(struct inode_refs *refs, uint64_t ino);
-/* Another host has moved the directory @ino out of @parent. */
+/* Another host moves the directory @ino out of @parent. Called before and after the commit. */
 void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent);
 struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino);
 /* The kernel has followed the first @count moves of @ino. */

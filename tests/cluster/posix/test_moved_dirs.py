@@ -133,7 +133,8 @@ def a_moved_directory_is_found_while_its_old_parent_is_locked(c):
                 renames.stdout.readline()
                 for old, new in 10 * [("from/d", "to/d"), ("to/d", "from/d")]:
                     os.rename(there + old, there + new)
-                    check(errno_of(os.mkdir, here + new) == errno.EEXIST, "mkdir did not fail with EEXIST")
+                    error = errno_of(os.mkdir, here + new)
+                    check(error == errno.EEXIST, "mkdir: " + os.strerror(error or 0))
                     os.rename(there + new, there + old)
                     os.rename(there + old, there + new)
                     check(read(here + new + "/sub/f") == b"x", "the file has other data")

@@ -31,6 +31,7 @@ static bool log_is_stuck, is_waited_for;
 static uint64_t log_holds = UINT64_MAX; /* records up to this one */
 static int failure;
 static uint32_t mtimes_told[2], truncations_told[2]; /* before their commit, and after it */
+static uint32_t moves_told[2], rights_told[2];
 
 static void on_result(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result)
@@ -46,8 +47,17 @@ static void on_change(void *context, const struct fs_change *change)
     (void)context;
     if (change->kind == FS_MTIME_SET)
         mtimes_told[store_applied(f.store) >= change->slot]++;
+    if (change->kind == FS_RIGHTS_SET)
+        rights_told[store_applied(f.store) >= change->slot]++;
     if (change->is_shrink)
         truncations_told[store_applied(f.store) >= change->slot]++;
+}
+
+static void before_commit(void *context, const struct fs_change *change)
+{
+    (void)context;
+    if (change->is_moved_dir)
+        moves_told[store_applied(f.store) >= change->slot]++;
 }
 
 static void on_progress(void *context)
@@ -90,6 +100,7 @@ static void start(const struct store_thread_bounds *bounds)
     struct store_thread_callbacks callbacks = {.pending = pending,
                                                .on_result = on_result,
                                                .on_change = on_change,
+                                               .before_commit = before_commit,
                                                .on_progress = on_progress,
                                                .wait_durable = wait_durable,
                                                .on_paused = on_paused,
@@ -267,24 +278,56 @@ Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
     cr_expect_eq(mtimes_told[1], 2);
 }
 
+static void apply_in_new_thread(const struct fs_command *c)
+{
+    start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
+    struct command command = {.refs = 2,
+                              .node = f.node,
+                              .epoch = f.epoch,
+                              .sequence = ++f.sequence,
+                              .bytes = given,
+                              .size = (uint32_t)fs_command_encode(c, given, sizeof given)};
+    store_thread_apply(store_thread, &(struct pvalue){.slot = ++f.slot, .command = &command}, 0);
+    store_thread_stop(store_thread);
+}
+
 /* Otherwise a short READ could lower the kernel's size, and a drop raise it again. */
 Test(store_thread, a_truncation_is_announced_before_a_read_can_find_it)
 {
     store_thread_stop(store_thread);
     uint64_t ino = op_create(&f, ROOT, "f", 0644, 0).attr.ino;
     cr_assert_eq(op_truncate(&f, ino, 100).error, 0);
-    start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
     const struct fs_command c = {.op = FS_SETATTR, .ino = ino, .set = FS_SET_SIZE, .size = 10};
-    struct command command = {.refs = 2,
-                              .node = f.node,
-                              .epoch = f.epoch,
-                              .sequence = ++f.sequence,
-                              .bytes = given,
-                              .size = (uint32_t)fs_command_encode(&c, given, sizeof given)};
-    store_thread_apply(store_thread, &(struct pvalue){.slot = ++f.slot, .command = &command}, 0);
-    store_thread_stop(store_thread);
+    apply_in_new_thread(&c);
     cr_expect_eq(truncations_told[0], 1);
     cr_expect_eq(truncations_told[1], 1);
+}
+
+/* Otherwise a lookup of the new name could make mkdir fail with ESTALE instead of EEXIST. */
+Test(store_thread, the_move_of_a_directory_is_announced_before_a_read_can_find_it)
+{
+    store_thread_stop(store_thread);
+    made(op_mkdir(&f, ROOT, "d", 0755));
+    const struct fs_command c = {.op = FS_RENAME,
+                                 .parent = ROOT,
+                                 .name = "d",
+                                 .name_size = 1,
+                                 .new_parent = made(op_mkdir(&f, ROOT, "to", 0755)),
+                                 .new_name = "d",
+                                 .new_name_size = 1};
+    apply_in_new_thread(&c);
+    cr_expect_eq(moves_told[0], 1);
+    cr_expect_eq(moves_told[1], 0);
+}
+
+/* Otherwise an open could skip its second check of the permissions. */
+Test(store_thread, new_permissions_are_announced_before_a_read_can_find_them)
+{
+    store_thread_stop(store_thread);
+    uint64_t ino = made(op_create(&f, ROOT, "f", 0644, 0));
+    apply_in_new_thread(&(struct fs_command){.op = FS_SETATTR, .ino = ino, .set = FS_SET_MODE});
+    cr_expect_eq(rights_told[0], 1);
+    cr_expect_eq(rights_told[1], 1);
 }
 
 /* Else the pages that they write would need much memory. */
