@@ -6,7 +6,7 @@ from files import KIB, PAGE, errno_of, read, write
 from full_disks import fill_completely, fill_with_reserve, small
 from harness import PAXFS, Failed, check, run, test, wait_until
 from io_ways import call, libc
-from kernels import kernel, need_resend
+from kernels import keep_pages_dirty, kernel, need_resend
 from quota_commands import make_exclusive, quota
 from services import Exited, Services
 
@@ -51,6 +51,7 @@ def truncate(size):
 
 
 def mapper(services, path):
+    keep_pages_dirty(path)
     process = services.new().process()
     process.call(map_file, path)
     return process

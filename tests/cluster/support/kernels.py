@@ -18,6 +18,17 @@ def need_resend():
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
 
 
+def keep_pages_dirty(path):
+    """Keeps the kernel from writing back the first page that a program modifies on the mount of @path.
+
+    Older kernels, such as Linux 6.1, divide their allowance of dirty pages by the amount that each device has
+    recently written. A new mount gets none, unless it has a minimum share."""
+    share = "/sys/class/bdi/0:%d/min_ratio" % os.minor(os.stat(path).st_dev)
+    if os.access(share, os.W_OK):
+        with open(share, "w") as f:
+            f.write("1")
+
+
 def system(c, **settings):
     """Return the environment for a program on a system with these settings."""
     library = os.path.join(c.dir, "other_system.so")
