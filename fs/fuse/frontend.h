@@ -179,7 +179,8 @@ void frontend_on_applied(struct frontend *f, uint64_t slot);
 /* From the store thread, before it commits another host's change to a file's data, or its move of a
  * directory to another parent. */
 void frontend_before_foreign_change(struct frontend *f, const struct fs_change *change);
-/* From the store thread, in slot order, after the commit; a slot's own completion comes first. */
+/* From the store thread, in slot order, after the commit; a slot's own completion comes first.
+ * Some changes also come before their commit (`on_change` in node/engine/store_thread.h). */
 void frontend_on_change(struct frontend *f, const struct fs_change *change);
 /* A transferred state is about to replace the store, whose thread is paused. */
 void frontend_before_install(struct frontend *f);

@@ -31,7 +31,7 @@ struct decided {
     struct command *command; /* NULL: store_thread_tick(), store_thread_pause() */
 };
 
-/* A change, kept from apply to commit: nobody may hear of what could still be aborted. */
+/* A change, kept from apply to commit. Only announce_early() reports it before the commit. */
 struct kept_change {
     struct fs_change change;
     size_t name_at; /* in names */

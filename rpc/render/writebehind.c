@@ -105,7 +105,7 @@ static void render_relaxed(FILE *out, const msgpack_object *status)
                                      text_of(&members->ptr[i], "name", name));
     if (unconfirmed)
         size += (size_t)snprintf(line + size, sizeof line - size,
-                                 "%sreturned changes that only this host has: %" PRIu64,
+                                 "%sreturned changes that no majority has confirmed: %" PRIu64,
                                  size ? "; " : "", unconfirmed);
     if (size)
         render_line(out, "relaxed", line);

@@ -168,7 +168,7 @@ def a_stop_with_a_quorum_keeps_every_write_that_has_returned(c):
 def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
     c.with_options("relaxed").up()
     with stranded(c, 1) as name:
-        check("returned changes that only this host has: 1" in status_text(c, 1), status_text(c, 1))
+        check("returned changes that no majority has confirmed: 1" in status_text(c, 1), status_text(c, 1))
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         output = run(PAXFS, "umount", c.mnt(1)).output
         check("cannot sync" in output and "keep this host running" in output, output)
