@@ -27,11 +27,23 @@ def seen_by_backup(host, name):
     return "/tmp/%s.files" % name
 
 
+def make_early_directory(writer, name):
+    """Writes are early only with a read lease, and a host that has lost its lease must wait for the next one."""
+    def is_early():
+        before = writer.status()["ahead"]["early_changes"]
+        writer.run("seq 10000 >/srv/shared/%s/other" % name)
+        return writer.status()["ahead"]["early_changes"] > before
+
+    writer.run("mkdir /srv/shared/" + name)
+    wait_until(is_early, 60, "writes are early")
+
+
 def check_observer(writer, observer, observe, name):
     """The queue takes longer to send than a lease lasts, or a recall waits. Returns whether it had returned changes."""
-    writer.run("mkdir /srv/shared/{0} && cd /srv/shared/{0} && seq 100000 >file && sync file".format(name))
+    make_early_directory(writer, name)
+    writer.run("head -c 3M /dev/urandom >/tmp/file && cd /srv/shared/%s && seq 100000 >file && sync file" % name)
     slow_down(writer, 10)
-    writer.run("dd if=/dev/urandom bs=%d count=%d iflag=fullblock | tee /tmp/file >/srv/shared/%s/file" % (32 * KIB, 96, name))
+    writer.run("dd if=/tmp/file of=/srv/shared/%s/file bs=32K" % name) # all 96 writes fit into the queue
     is_behind = writer.status()["ahead"]["early_unconfirmed"] > 0
     found = read("%s%s/%s/file" % (root_of(observer), observe(observer, name), name))
     check(found == read(root_of(writer) + "/tmp/file"), "%s has %d of %d bytes" % (observe.__name__, len(found), 3 * MIB))
@@ -58,13 +70,7 @@ def strand_file(network, writer, observer, name):
             os.write(fd, os.urandom(32 * KIB))
         os.close(fd)
 
-    def is_early():
-        before = writer.status()["ahead"]["early_changes"]
-        writer.run("seq 10000 >/srv/shared/%s/other" % name)
-        return writer.status()["ahead"]["early_changes"] > before
-
-    writer.run("mkdir /srv/shared/" + name)
-    wait_until(is_early, 60, "writes are early")
+    make_early_directory(writer, name)
     fd = os.open("%s/srv/shared/%s/file" % (root_of(writer), name), os.O_WRONLY | os.O_CREAT)
     os.fsync(fd)
     network.plug(writer, False)
