@@ -1,7 +1,13 @@
-cmake_minimum_required(VERSION 3.25)
-project(paxfs VERSION 1.1.0 LANGUAGES C ASM)
+cmake_minimum_required(VERSION 4.4)
+project(paxfs VERSION 1.1.0 LANGUAGES C)
 
-set(CMAKE_C_STANDARD 11)
+if(NOT (CMAKE_C_COMPILER_ID STREQUAL GNU AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 16) AND
+   NOT (CMAKE_C_COMPILER_ID STREQUAL Clang AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 22))
+  message(FATAL_ERROR "${CMAKE_C_COMPILER} is version ${CMAKE_C_COMPILER_VERSION}, but paxfs needs at least GCC 16 or "
+    "Clang 22. Set CC to such a compiler, delete ${CMAKE_BINARY_DIR}, and build again.")
+endif()
+
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -22,6 +28,11 @@ endif()
 if(CMAKE_C_COMPILER_ID STREQUAL GNU AND CMAKE_C_FLAGS_DEBUG MATCHES -Og)
   # These are often false with so little analysis. The release build keeps them.
   add_compile_options(-Wno-maybe-uninitialized -Wno-format-truncation)
+endif()
+if(CMAKE_C_COMPILER_ID STREQUAL GNU)
+  # Commands and messages contain unions, and their code expects every field that an initializer omits to be zero.
+  # Without this option, GCC clears only the union's initialized member. Clang always clears the rest.
+  add_compile_options(-fzero-init-padding-bits=all)
 endif()
 add_compile_definitions(_GNU_SOURCE PAXFS_VERSION="${PROJECT_VERSION}")
 include_directories(${CMAKE_SOURCE_DIR})

@@ -1,4 +1,4 @@
-# The RPM package, for Fedora and for RHEL 10 with EPEL. In a checkout, run:
+# The RPM package, for distributions with GCC 16 and CMake 4.4. In a checkout, run:
 #
 #   git archive --prefix=paxfs-VERSION/ -o paxfs-VERSION.tar.gz HEAD
 #   rpmbuild -tb paxfs-VERSION.tar.gz --define "lmdb_source DIR"
@@ -14,8 +14,8 @@ License:        Apache-2.0 AND OLDAP-2.8
 Source0:        %{name}-%{version}.tar.gz
 ExclusiveArch:  x86_64 aarch64
 
-BuildRequires:  cmake >= 3.25
-BuildRequires:  gcc
+BuildRequires:  cmake >= 4.4
+BuildRequires:  gcc >= 16
 BuildRequires:  msgpack-devel
 BuildRequires:  pkgconfig(fuse3) >= 3.14
 BuildRequires:  pkgconfig(libmicrohttpd)

@@ -8,14 +8,20 @@
 
 enum { HASH_SIZE = 32, HASH_TEXT_SIZE = 4 * ((HASH_SIZE + 2) / 3) + 1 };
 
+const unsigned char page_html[] = {
+#embed "page.html"
+};
+const size_t page_html_size = sizeof page_html;
+
 /* Hashes the text between two tags of the page, as base64. */
 static void hash_between(const char *open, const char *close, char out[HASH_TEXT_SIZE])
 {
     unsigned char hash[HASH_SIZE];
-    const char *from = memmem(page_html, (size_t)(page_html_end - page_html), open, strlen(open));
+    const unsigned char *end = page_html + page_html_size;
+    const unsigned char *from = memmem(page_html, page_html_size, open, strlen(open));
     ASSERT(from);
     from += strlen(open);
-    const char *to = memmem(from, (size_t)(page_html_end - from), close, strlen(close));
+    const unsigned char *to = memmem(from, (size_t)(end - from), close, strlen(close));
     ASSERT(to);
     int rc = EVP_Digest(from, (size_t)(to - from), hash, NULL, EVP_sha256(), NULL);
     ASSERT(rc == 1);

@@ -3,7 +3,10 @@
 #ifndef NODE_PAGE_H
 #define NODE_PAGE_H
 
-extern const char page_html[], page_html_end[]; /* page.S */
+#include <stddef.h>
+
+extern const unsigned char page_html[];
+extern const size_t page_html_size;
 
 /* The page's Content-Security-Policy. A browser runs only the page's own script and style, known by
  * their hashes, whatever text from other hosts may hold, and asks this host alone. */

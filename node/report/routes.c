@@ -55,7 +55,7 @@ static unsigned answer_json(const struct sources *s, FILE *out,
 static unsigned answer_page(void *sources, FILE *out)
 {
     (void)sources;
-    fwrite(page_html, 1, (size_t)(page_html_end - page_html), out);
+    fwrite(page_html, 1, page_html_size, out);
     return OK;
 }
 

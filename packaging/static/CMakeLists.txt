@@ -2,6 +2,7 @@
 # prepares their libraries, links those to static/libraries in the build tree, and builds the target static_programs.
 set(libraries ${CMAKE_BINARY_DIR}/static/libraries)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/static)
+file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/compiler CONTENT "${CMAKE_C_COMPILER_ID} C ${CMAKE_C_COMPILER_VERSION}\n")
 
 function(static_program name)
   add_executable(static_${name} ${ARGN})

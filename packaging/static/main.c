@@ -2,7 +2,6 @@
  * libraries are included once, and runs the one whose name it was given. */
 #include <nss.h>
 #include <openssl/crypto.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

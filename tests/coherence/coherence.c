@@ -47,7 +47,6 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -549,7 +548,7 @@ static void for_quiet_dirs(uint32_t files, bool makes)
 static uint64_t run_case(const char *write_mount, const char *read_mount, double seconds)
 {
     static int number;
-    uint32_t files = load == QUIET   ? 3 + (uint32_t)(QUIET_FILES_PER_SECOND * seconds)
+    uint32_t files = load == QUIET   ? 3 + (uint32_t)((double)QUIET_FILES_PER_SECOND * seconds)
                      : load == FRESH ? UINT32_MAX
                                      : 1;
     snprintf(write_dir, sizeof write_dir, "%s/coherence.%d.%d", write_mount, getpid(), ++number);

@@ -24,7 +24,6 @@ enum {
     WORK_MAX = 80 * 1000 * 1000,
     SEARCH_LISTS = 60,     /* LMDB gives up after this many lists for each page of a value */
     PLANS_MAX = 4,         /* attempts to narrow the window */
-    RESERVATIONS_MAX = 32, /* their records fit into the only page of the main database */
     /* Before LMDB stores a value of about 256 MiB, it writes the transaction's earlier values to
      * the disk, and version 0.9.24 leaks 1 MiB (ITS#9155). No reservation is longer than this. */
     RUN_PAGES_MAX = 250 * (1 << 20) / FORMAT_PAGE_SIZE,
@@ -204,6 +203,9 @@ static int read_window(const struct store *s, uint64_t lists_max, struct window 
     join_runs(w);
     return store_errno(rc);
 }
+
+/* The records of this many reservations fit into the only page of the main database. */
+static constexpr uint8_t RESERVATIONS_MAX = 32;
 
 /* The longest runs, in descending order. */
 struct reservations {

@@ -62,8 +62,8 @@ def need_pnpm(c):
     home = c.node(1) + "/home"
     version = shutil.which("pnpm") and subprocess.run(["pnpm", "--version"], env=environment(home), cwd=home, text=True,
                                                       capture_output=True, timeout=60 * PATIENCE).stdout
-    if not version or not version.startswith("11."):
-        skip("needs pnpm 11 in PATH, and a Node.js that can run it")
+    if not version or int(version.split(".")[0]) < 11:
+        skip("needs Node.js 26 and pnpm 11 or later in PATH")
 
 
 @contextlib.contextmanager

@@ -41,7 +41,7 @@ void follower_record(struct follower *f, const struct command *command,
     uint64_t slot = f->first->slot;
     struct followed_slot *slots = f->slots;
     if ((slot & (slot - 1)) == 0)
-        slots = realloc(slots, 2 * slot * sizeof *slots);
+        slots = realloc(f->slots, 2 * slot * sizeof *slots);
     uint8_t *bytes = malloc(command->size);
     ASSERT(slots && bytes);
     memcpy(bytes, command->bytes, command->size);

@@ -329,7 +329,7 @@ static void do_holes(void)
     off_t data = lseek(fd, 0, SEEK_DATA);
     cr_expect(data > 0 && data <= 10 << 20);
     cr_expect_eq(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 10 << 20, 3), 0);
-    char bytes[3] = "xxx";
+    char bytes[] = "xxx";
     cr_expect_eq(pread(fd, bytes, 3, 10 << 20), 3);
     cr_expect_eq(memcmp(bytes, "\0\0\0", 3), 0);
     expect_errno(EOPNOTSUPP, fallocate(fd, FALLOC_FL_COLLAPSE_RANGE, 0, 4096));
