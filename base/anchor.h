@@ -11,7 +11,6 @@
 #define BASE_ANCHOR_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum { ANCHOR_LINK_SIZE = 48 };

@@ -7,7 +7,7 @@
 
 ssize_t descriptor_receive(int socket, void *bytes, size_t room, int *fd)
 {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof *fd)];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof *fd)];
     struct iovec piece = {bytes, room};
     struct msghdr message = {.msg_iov = &piece,
                              .msg_iovlen = 1,

@@ -7,7 +7,6 @@
 #define BASE_DISK_SPACE_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct disk_space {

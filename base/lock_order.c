@@ -25,11 +25,11 @@ static struct {
     _Atomic enum lock_rank rank;
 } ranked[RANKED_MAX];
 
-static _Thread_local struct {
+static thread_local struct {
     const void *lock;
     enum lock_rank rank;
 } held[HELD_MAX];
-static _Thread_local int held_count;
+static thread_local int held_count;
 
 void lock_order_enable(void)
 {

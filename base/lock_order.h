@@ -7,7 +7,6 @@
 #define BASE_LOCK_ORDER_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 /* A thread may wait for a lock only if all of its locks come earlier in this list. There are two
  * exceptions:

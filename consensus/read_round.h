@@ -11,8 +11,6 @@
 #ifndef CONSENSUS_READ_ROUND_H
 #define CONSENSUS_READ_ROUND_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 struct read_round {

@@ -7,7 +7,6 @@
 #ifndef FS_DOUBTED_SIZES_H
 #define FS_DOUBTED_SIZES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { DOUBTED_SIZES = 32749 }; /* a prime, because inode numbers come in runs */

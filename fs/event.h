@@ -6,7 +6,6 @@
 #ifndef FS_EVENT_H
 #define FS_EVENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/cursor.h"

@@ -3,7 +3,6 @@
 #ifndef FS_FETCH_H
 #define FS_FETCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

@@ -1,7 +1,6 @@
 #include "fs/lock_policy.h"
 
 #include <fnmatch.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/scoped_lock.h"

@@ -5,7 +5,6 @@
 #ifndef FS_SYNCHRONOUS_CHANGE_H
 #define FS_SYNCHRONOUS_CHANGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { CLAIMER_INODES_MAX = 8 }; /* inodes per change, including their directories */

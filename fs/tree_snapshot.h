@@ -3,7 +3,6 @@
 #ifndef FS_TREE_SNAPSHOT_H
 #define FS_TREE_SNAPSHOT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

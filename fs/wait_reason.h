@@ -8,7 +8,6 @@
 #define FS_WAIT_REASON_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum wait_reason {

@@ -5,8 +5,6 @@
 #ifndef MOUNT_HELPER_CONTAINERS_H
 #define MOUNT_HELPER_CONTAINERS_H
 
-#include <stdbool.h>
-
 struct containers {
     /* The mounts of this namespace, and one process of each other namespace:
      * "/var/www, nginx (pid 12), sh (pid 34)" */

@@ -5,8 +5,6 @@
 #ifndef MOUNT_HELPER_MOUNT_FAULT_H
 #define MOUNT_HELPER_MOUNT_FAULT_H
 
-#include <stdbool.h>
-
 /* Checks for a fence of the host, and for a mount that has lost changes. @prefix, such as a
  * command's name, begins the message. */
 bool mount_fault_report(const char *prefix, const char *state_dir);

@@ -3,7 +3,6 @@
 #ifndef MOUNT_HELPER_NEXT_DAEMON_H
 #define MOUNT_HELPER_NEXT_DAEMON_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "mount-helper/holder/holder_lock.h"

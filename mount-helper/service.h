@@ -4,7 +4,6 @@
 #ifndef MOUNT_HELPER_SERVICE_H
 #define MOUNT_HELPER_SERVICE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -3,8 +3,6 @@
 #ifndef RPC_RESOLVE_H
 #define RPC_RESOLVE_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 enum { HOST_NAME_SIZE = 256 + 8 /* "NAME:PORT" and its NUL */ };

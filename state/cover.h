@@ -5,7 +5,6 @@
 #define STATE_COVER_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 enum { COVER_TEXT_SIZE = 1024 };
 

@@ -3,7 +3,6 @@
 #define STATE_FITNESS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

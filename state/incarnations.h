@@ -13,7 +13,6 @@
 #ifndef STATE_INCARNATIONS_H
 #define STATE_INCARNATIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "state/config.h"

@@ -5,8 +5,6 @@
 #ifndef STATE_SETTING_TABLE_H
 #define STATE_SETTING_TABLE_H
 
-#include <stdbool.h>
-
 #define LOCK_SERVERS_DEFAULT "smbd.service,smb.service,nfs-ganesha.service"
 
 /* In the order of `paxfs config list`. Only a light member has the last one. */

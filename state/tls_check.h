@@ -3,8 +3,6 @@
 #ifndef STATE_TLS_CHECK_H
 #define STATE_TLS_CHECK_H
 
-#include <stdbool.h>
-
 #include "rpc/security.h"
 
 #define TLS_CHECK_ADVICE                                                                           \

@@ -52,7 +52,7 @@ struct volumes {
 
 /* ---- the client of the calling thread ---- */
 
-static _Thread_local const struct volumes_caller *current_client;
+static thread_local const struct volumes_caller *current_client;
 
 static bool is_gone(const struct volumes_caller *client)
 {

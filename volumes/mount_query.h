@@ -4,7 +4,6 @@
 #define VOLUMES_MOUNT_QUERY_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

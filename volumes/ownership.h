@@ -11,7 +11,6 @@
 #ifndef VOLUMES_OWNERSHIP_H
 #define VOLUMES_OWNERSHIP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OWNERSHIP_FORCE UINT64_MAX

@@ -12,7 +12,6 @@
 #define VOLUMES_VOLUME_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef BACKUP_FRAMING_H
 #define BACKUP_FRAMING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #define BASE_LINUX_MOUNT_TABLE_H
 
 #include <mntent.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 /* Reads the next entry, whose strings are stored in @room. Missing fields are empty, the two

@@ -6,7 +6,6 @@
 #define BASE_LINUX_NAMESPACES_H
 
 #include <dirent.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum { NAMESPACES_MAX = 4096 }; /* of further ones, every process is listed */

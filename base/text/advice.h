@@ -9,7 +9,6 @@
 #ifndef BASE_TEXT_ADVICE_H
 #define BASE_TEXT_ADVICE_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #define HOST_STATE_DIR "/var/lib/paxfs" /* also in packaging/CMakeLists.txt */

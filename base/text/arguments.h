@@ -3,7 +3,6 @@
 #ifndef BASE_TEXT_ARGUMENTS_H
 #define BASE_TEXT_ARGUMENTS_H
 
-#include <stdbool.h>
 #include <unistd.h> /* optind */
 
 /* An option and the destination of its value. Set one of `flag`, `text`, `read` and `print`. */

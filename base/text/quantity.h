@@ -2,7 +2,6 @@
 #ifndef BASE_TEXT_QUANTITY_H
 #define BASE_TEXT_QUANTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A size is a number with an optional unit, in upper or lower case. K, M, G, T and P and the forms

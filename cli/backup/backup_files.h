@@ -4,8 +4,6 @@
 #ifndef CLI_BACKUP_BACKUP_FILES_H
 #define CLI_BACKUP_BACKUP_FILES_H
 
-#include <stdbool.h>
-
 /* @words: the backup files, then a path, which is optional for `ls`. */
 int backup_files_list(char **words, int count, bool is_recursive, bool salvages);
 int backup_files_extract(char **words, int count, const char *to, bool salvages);

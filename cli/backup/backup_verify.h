@@ -2,8 +2,6 @@
 #ifndef CLI_BACKUP_BACKUP_VERIFY_H
 #define CLI_BACKUP_BACKUP_VERIFY_H
 
-#include <stdbool.h>
-
 /* @words: the files of one chain, or one directory. Prints a result for each backup, and returns
  * the exit code. */
 int backup_verify(char **words, int count, bool as_json);

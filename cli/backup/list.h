@@ -3,8 +3,6 @@
 #ifndef CLI_BACKUP_LIST_H
 #define CLI_BACKUP_LIST_H
 
-#include <stdbool.h>
-
 /* Verifies the checksums in the directory @path, and prints its backups. Returns the exit code. */
 int backup_list(const char *path, bool as_json);
 

@@ -2,8 +2,6 @@
 #ifndef CLI_BACKUP_SALVAGE_REPORT_H
 #define CLI_BACKUP_SALVAGE_REPORT_H
 
-#include <stdbool.h>
-
 #include "backup/salvage/losses.h"
 
 /* These return SALVAGE_PARTIAL if they have printed a loss, and otherwise SALVAGE_COMPLETE. */

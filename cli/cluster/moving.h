@@ -3,8 +3,6 @@
 #ifndef CLI_CLUSTER_MOVING_H
 #define CLI_CLUSTER_MOVING_H
 
-#include <stdbool.h>
-
 #include "cli/common/endpoint.h"
 
 /* Make the daemon of @state_dir, member @name, listen on @e. A stopped daemon uses the

@@ -3,7 +3,6 @@
 #ifndef CLI_CLUSTER_SAME_NAME_H
 #define CLI_CLUSTER_SAME_NAME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct invited_role {

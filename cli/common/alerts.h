@@ -2,8 +2,6 @@
 #ifndef CLI_COMMON_ALERTS_H
 #define CLI_COMMON_ALERTS_H
 
-#include <stdbool.h>
-
 struct alerts {
     const char *text; /* one line: where the reports go, and how to correct or test that */
     bool are_sent;    /* false is no warning, because Prometheus or another host may raise them */

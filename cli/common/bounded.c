@@ -17,7 +17,7 @@
 
 static pid_t abandoned; /* killed, but not yet reaped; 0: none */
 
-static _Noreturn void run_child(const struct bounded *b, void *shared, int out, int errors)
+[[noreturn]] static void run_child(const struct bounded *b, void *shared, int out, int errors)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     dup2(errors, STDERR_FILENO);

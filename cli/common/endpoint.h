@@ -2,8 +2,6 @@
 #ifndef CLI_COMMON_ENDPOINT_H
 #define CLI_COMMON_ENDPOINT_H
 
-#include <stdbool.h>
-
 #include "cli/common/naming.h"
 #include "state/config.h"
 

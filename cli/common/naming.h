@@ -4,7 +4,6 @@
 #ifndef CLI_COMMON_NAMING_H
 #define CLI_COMMON_NAMING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/limits.h"

@@ -4,7 +4,6 @@
 #ifndef CLI_COMMON_OWN_STATE_H
 #define CLI_COMMON_OWN_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Finds the default state directory. That is HOST_STATE_DIR, unless /etc/fstab mounts the same node

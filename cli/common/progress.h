@@ -4,7 +4,6 @@
 #define CLI_COMMON_PROGRESS_H
 
 #include <msgpack.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 bool progress_is_shown(void);

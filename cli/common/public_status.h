@@ -4,7 +4,6 @@
 #define CLI_COMMON_PUBLIC_STATUS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 /* Finds the mount point of the filesystem that @given (the value of --state, or NULL) selects.

@@ -3,7 +3,6 @@
 #define CLI_COMMON_UNMOUNTED_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Finds the state directory that /etc/fstab lists for the mount point @dir, a resolved path. */
 bool unmounted_find_source(const char *dir, char state_dir[PATH_MAX]);

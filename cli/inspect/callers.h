@@ -3,7 +3,6 @@
 #ifndef CLI_INSPECT_CALLERS_H
 #define CLI_INSPECT_CALLERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

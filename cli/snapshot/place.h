@@ -13,7 +13,6 @@
 #define CLI_SNAPSHOT_PLACE_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A file that need not exist. */

@@ -3,7 +3,6 @@
 #define CLI_SNAPSHOT_USAGE_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 extern const char snapshot_usage[];
 

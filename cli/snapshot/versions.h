@@ -6,8 +6,6 @@
 #ifndef CLI_SNAPSHOT_VERSIONS_H
 #define CLI_SNAPSHOT_VERSIONS_H
 
-#include <stdbool.h>
-
 #include "cli/snapshot/place.h"
 
 /* `paxfs snapshot list PATH`. Returns 0, or -1 after it has printed an error. */

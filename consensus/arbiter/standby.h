@@ -10,8 +10,6 @@
 #ifndef CONSENSUS_ARBITER_STANDBY_H
 #define CONSENSUS_ARBITER_STANDBY_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 /* A failed voter's read lease delays decisions for longer than this. */

@@ -10,8 +10,6 @@
 #ifndef CONSENSUS_LINKS_COMMANDER_H
 #define CONSENSUS_LINKS_COMMANDER_H
 
-#include <stdbool.h>
-
 #include "consensus/links/transit.h"
 
 /* The serial number of a p2a and the time when it was sent. */

@@ -11,8 +11,6 @@
 #ifndef CONSENSUS_LINKS_COMPARISON_H
 #define CONSENSUS_LINKS_COMPARISON_H
 
-#include <stdbool.h>
-
 #include "consensus/links/transit.h"
 
 #define COMPARISON_NS (3 * NS_PER_S)

@@ -8,7 +8,6 @@
 #ifndef CONSENSUS_LINKS_DEPARTURES_H
 #define CONSENSUS_LINKS_DEPARTURES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

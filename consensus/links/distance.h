@@ -7,8 +7,6 @@
 #ifndef CONSENSUS_LINKS_DISTANCE_H
 #define CONSENSUS_LINKS_DISTANCE_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 /* Differences below this margin are noise on busy hosts. */

@@ -6,8 +6,6 @@
 #ifndef CONSENSUS_LINKS_LAGGARDS_H
 #define CONSENSUS_LINKS_LAGGARDS_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 #define BEAT_KEPT_NS (50 * NS_PER_MS) /* sampling interval; reads can cause many heartbeats */

@@ -9,8 +9,6 @@
 #ifndef CONSENSUS_LINKS_LEASE_DEMAND_H
 #define CONSENSUS_LINKS_LEASE_DEMAND_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 /* The host's setting `distant-reads`. */

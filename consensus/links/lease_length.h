@@ -10,7 +10,6 @@
 #ifndef CONSENSUS_LINKS_LEASE_LENGTH_H
 #define CONSENSUS_LINKS_LEASE_LENGTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

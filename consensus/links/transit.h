@@ -7,8 +7,6 @@
 #ifndef CONSENSUS_LINKS_TRANSIT_H
 #define CONSENSUS_LINKS_TRANSIT_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 #define TRANSIT_BEAT_NS (100 * NS_PER_MS) /* between two heartbeats */

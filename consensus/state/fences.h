@@ -5,7 +5,6 @@
 #ifndef CONSENSUS_STATE_FENCES_H
 #define CONSENSUS_STATE_FENCES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -6,8 +6,6 @@
 #ifndef FS_FUSE_DESCRIPTOR_H
 #define FS_FUSE_DESCRIPTOR_H
 
-#include <stdbool.h>
-
 enum descriptor_fact {
     OPEN_READS = 1 << 0,
     OPEN_WRITES = 1 << 1,

@@ -9,7 +9,7 @@
 #define PARKED_LOOK_NS (10 * NS_PER_MS) /* how long an end of the pause may go unnoticed */
 
 /* libfuse hands no thread context to its callbacks. */
-static _Thread_local struct worker *self;
+static thread_local struct worker *self;
 
 struct worker *worker_self(void)
 {

@@ -17,7 +17,6 @@
 #define FS_LINGER_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* On one core, polling costs 2 %. With sched_yield, creates on a busy machine run at half speed.

@@ -3,7 +3,6 @@
 #ifndef FS_MIRROR_CONTENTS_H
 #define FS_MIRROR_CONTENTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef FS_MIRROR_TREE_H
 #define FS_MIRROR_TREE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <uthash.h>

@@ -23,7 +23,6 @@
 #ifndef FS_CLAIMER_H
 #define FS_CLAIMER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

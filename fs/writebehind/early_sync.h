@@ -13,7 +13,6 @@
 #ifndef FS_EARLY_SYNC_H
 #define FS_EARLY_SYNC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "fs/barrier.h"

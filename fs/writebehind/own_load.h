@@ -6,8 +6,6 @@
 #ifndef FS_WRITEBEHIND_OWN_LOAD_H
 #define FS_WRITEBEHIND_OWN_LOAD_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 
 #define OWN_LOAD_CHANGE_MIN (8 * KIB) /* smaller changes need not be counted */

@@ -11,7 +11,6 @@
 #ifndef FS_RECALL_H
 #define FS_RECALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

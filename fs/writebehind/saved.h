@@ -5,7 +5,6 @@
 #define FS_SAVED_H
 
 #include <lmdb.h>
-#include <stdbool.h>
 
 /* Replaces the file atomically and durably. */
 int saved_write(const char *state_dir, MDB_env *env);

@@ -13,7 +13,6 @@
 #define FS_WRITEBEHIND_STREAMS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "fs/request.h"
 

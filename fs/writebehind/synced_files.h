@@ -6,7 +6,6 @@
 #ifndef FS_SYNCED_FILES_H
 #define FS_SYNCED_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SYNCED_FILES = 61 };

@@ -7,8 +7,6 @@
 #ifndef MOUNT_HELPER_HOLDER_DISPLACED_H
 #define MOUNT_HELPER_HOLDER_DISPLACED_H
 
-#include <stdbool.h>
-
 #include "state/cover.h"
 
 /* Like mountinfo_resolve(), but also accepts the missing path of a displaced directory. */

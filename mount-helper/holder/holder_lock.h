@@ -7,7 +7,6 @@
 #ifndef MOUNT_HELPER_HOLDER_HOLDER_LOCK_H
 #define MOUNT_HELPER_HOLDER_HOLDER_LOCK_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define HOLDER_NAME "paxfs-holder"

@@ -3,7 +3,6 @@
 #ifndef MOUNT_HELPER_HOLDER_HOLDING_H
 #define MOUNT_HELPER_HOLDER_HOLDING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Returns true unless PAXFS_HOLDER=off, which tests set to observe how a daemon exits. */

@@ -4,8 +4,6 @@
 #ifndef MOUNT_HELPER_HOLDER_MANAGER_H
 #define MOUNT_HELPER_HOLDER_MANAGER_H
 
-#include <stdbool.h>
-
 /* The descriptors that the next holder (mount-helper/holder/holder.h) needs. */
 enum manager_keeps { KEEPS_MEMORY, KEEPS_TEXTS, KEEPS_DEVICE, KEEPS_AHEAD, KEEPS_COUNT };
 

@@ -13,7 +13,6 @@
 #include <getopt.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -108,7 +107,7 @@ static void unblock_signals(void)
     sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-static _Noreturn void run_daemon(const struct holder *h, int socket)
+[[noreturn]] static void run_daemon(const struct holder *h, int socket)
 {
     pass_descriptor(socket, HOLDER_SOCKET);
     pass_descriptor(h->memory, HOLDER_MEMORY);

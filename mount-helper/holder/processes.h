@@ -2,7 +2,6 @@
 #ifndef MOUNT_HELPER_HOLDER_PROCESSES_H
 #define MOUNT_HELPER_HOLDER_PROCESSES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -16,7 +16,6 @@
 #define NODE_ENGINE_CLOCK_PAUSE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Simultaneous readings of the clock and the counter. */

@@ -22,7 +22,6 @@
 #ifndef NODE_GATHERING_H
 #define NODE_GATHERING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

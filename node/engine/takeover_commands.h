@@ -14,7 +14,6 @@
 #define NODE_ENGINE_TAKEOVER_COMMANDS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

@@ -11,6 +11,6 @@ void takeover_progress_on_announced(struct host *h, uint64_t slot);
 /* Advances the recorded slot if the frontend has no notifications left to send. */
 void takeover_progress_update(struct host *h);
 /* Invalidates the takeover state and exits, so that the next daemon mounts again. Any thread. */
-_Noreturn void takeover_progress_abandon(struct host *h, int error);
+[[noreturn]] void takeover_progress_abandon(struct host *h, int error);
 
 #endif

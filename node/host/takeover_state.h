@@ -97,7 +97,7 @@ struct takeover_state {
     struct lost_pages_memory lost_pages;
     bool is_relaxed; /* the mount option */
 };
-static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
+static_assert(offsetof(struct takeover_state, is_parallel) % alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");
 
 #endif

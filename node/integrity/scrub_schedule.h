@@ -6,7 +6,6 @@
 #ifndef NODE_INTEGRITY_SCRUB_SCHEDULE_H
 #define NODE_INTEGRITY_SCRUB_SCHEDULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

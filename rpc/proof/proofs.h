@@ -3,7 +3,6 @@
 #ifndef RPC_PROOF_PROOFS_H
 #define RPC_PROOF_PROOFS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

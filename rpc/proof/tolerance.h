@@ -2,7 +2,6 @@
 #ifndef RPC_PROOF_TOLERANCE_H
 #define RPC_PROOF_TOLERANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

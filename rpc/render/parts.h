@@ -3,7 +3,6 @@
 #define RPC_RENDER_PARTS_H
 
 #include <msgpack.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

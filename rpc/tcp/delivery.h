@@ -3,7 +3,6 @@
 #ifndef RPC_TCP_DELIVERY_H
 #define RPC_TCP_DELIVERY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { DELIVERY_MARKS_MAX = 16 };

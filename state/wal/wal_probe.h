@@ -6,7 +6,6 @@
 #ifndef STATE_WAL_WAL_PROBE_H
 #define STATE_WAL_WAL_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct wal_probe;

@@ -8,7 +8,6 @@
 #ifndef STATE_WAL_WAL_SUMMARY_H
 #define STATE_WAL_WAL_SUMMARY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { WAL_SUMMARIES_MAX = 8192 };

@@ -36,7 +36,7 @@ size_t __wrap_fs_command_encode(const struct fs_command *c, void *bytes, size_t 
 
 int __wrap_fs_command_decode(const void *bytes, size_t size, struct fs_command *c)
 {
-    static _Thread_local uint8_t
+    static thread_local uint8_t
         copy[COMMAND_SIZE_MAX]; /* the names in @c point into this buffer */
     if (size > sizeof copy || size <= OP_AT ||
         (((const uint8_t *)bytes)[OP_AT] & OP_BITS) != MKDIR_NEXT)

@@ -24,9 +24,9 @@ enum interface { BY_CALL, BY_AIO, BY_URING, INTERFACES };
 /* The `flags` of OP_IO_OPEN. A process that has an io_uring instance gets a cached descriptor. */
 enum { OPEN_DIRECT = 1, OPEN_APPEND = 2, OPEN_WITH_RING = 4 };
 
-static _Alignas(PAGE) uint8_t buffer[FAILING_SIZE];
+static alignas(PAGE) uint8_t buffer[FAILING_SIZE];
 
-static _Noreturn void die(const char *what)
+[[noreturn]] static void die(const char *what)
 {
     fprintf(stderr, "differential: cannot %s: %s\n", what, strerror(errno));
     exit(2);

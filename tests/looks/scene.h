@@ -11,7 +11,6 @@
 #define LOOKS_SCENE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/stat.h>

@@ -6,7 +6,6 @@
 #ifndef TESTS_SUPPORT_TICK_CLOCK_H
 #define TESTS_SUPPORT_TICK_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -2,7 +2,6 @@
 #ifndef VOLUMES_CSI_LISTENER_H
 #define VOLUMES_CSI_LISTENER_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 #include <sys/un.h>
 

@@ -3,7 +3,6 @@
 #define VOLUMES_CSI_REPLY_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 #include "rpc/frame.h"
 

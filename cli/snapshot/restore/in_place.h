@@ -5,8 +5,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_IN_PLACE_H
 #define CLI_SNAPSHOT_RESTORE_IN_PLACE_H
 
-#include <stdbool.h>
-
 #include "cli/snapshot/place.h"
 
 struct in_place_options {

@@ -9,7 +9,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
 #define CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>

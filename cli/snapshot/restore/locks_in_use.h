@@ -9,8 +9,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_LOCKS_IN_USE_H
 #define CLI_SNAPSHOT_RESTORE_LOCKS_IN_USE_H
 
-#include <stdbool.h>
-
 #include "cli/snapshot/place.h"
 
 /* Returns 0 if no program on any host, other than a wrapper of this command, has a lock at or below

@@ -3,7 +3,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_QUOTAS_H
 #define CLI_SNAPSHOT_RESTORE_QUOTAS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cli/snapshot/place.h"

@@ -5,7 +5,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_ROOM_H
 #define CLI_SNAPSHOT_RESTORE_ROOM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Why a restore does not fit. */

@@ -2,8 +2,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_VOLUME_GUARD_H
 #define CLI_SNAPSHOT_RESTORE_VOLUME_GUARD_H
 
-#include <stdbool.h>
-
 #include "cli/snapshot/place.h"
 
 /* Prints an error and returns -1 if restoring @target would replace the user records or the root

@@ -6,7 +6,6 @@
 #ifndef CLI_SNAPSHOT_RESTORE_WRAPPERS_H
 #define CLI_SNAPSHOT_RESTORE_WRAPPERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

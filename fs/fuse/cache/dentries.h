@@ -3,7 +3,6 @@
 #ifndef FS_DENTRIES_H
 #define FS_DENTRIES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <xxhash.h>

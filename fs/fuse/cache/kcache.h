@@ -21,7 +21,6 @@
 #ifndef FS_KCACHE_H
 #define FS_KCACHE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

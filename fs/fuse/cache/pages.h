@@ -31,7 +31,6 @@
 #ifndef FS_FUSE_CACHE_PAGES_H
 #define FS_FUSE_CACHE_PAGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -15,7 +15,6 @@
 #define FS_FUSE_CACHE_SHRUNK_FILES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "fs/mark.h"

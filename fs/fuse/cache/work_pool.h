@@ -8,7 +8,6 @@
 #ifndef FS_FUSE_CACHE_WORK_POOL_H
 #define FS_FUSE_CACHE_WORK_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

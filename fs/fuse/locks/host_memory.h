@@ -16,7 +16,6 @@
 #ifndef FS_FUSE_LOCKS_HOST_MEMORY_H
 #define FS_FUSE_LOCKS_HOST_MEMORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -181,7 +181,7 @@ static void attach_owner(fuse_req_t fuse, struct fs_command *c)
 /* Without group execute, sgid stays if the caller is in the group that the file has at apply. */
 static void attach_groups(fuse_req_t fuse, struct fs_command *c, bool is_chown)
 {
-    static _Thread_local uint8_t groups[FS_GROUPS_MAX * 4];
+    static thread_local uint8_t groups[FS_GROUPS_MAX * 4];
     if (!rights_may_have(fuse, c->ino, S_ISGID))
         return;
     struct writer w = writer_of(groups, sizeof groups);

@@ -12,7 +12,6 @@
 #ifndef FS_ROLLBACK_H
 #define FS_ROLLBACK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -14,7 +14,6 @@
 #define FS_IO_URING_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

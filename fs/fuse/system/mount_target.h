@@ -3,7 +3,6 @@
 #ifndef FS_FUSE_SYSTEM_MOUNT_TARGET_H
 #define FS_FUSE_SYSTEM_MOUNT_TARGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

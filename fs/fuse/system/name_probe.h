@@ -6,7 +6,6 @@
 #ifndef FS_FUSE_SYSTEM_NAME_PROBE_H
 #define FS_FUSE_SYSTEM_NAME_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The values are sent to the daemon, and kept in the takeover state. */

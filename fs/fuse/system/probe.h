@@ -3,7 +3,6 @@
 #ifndef FS_FUSE_SYSTEM_PROBE_H
 #define FS_FUSE_SYSTEM_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

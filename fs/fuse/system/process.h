@@ -5,7 +5,6 @@
 #ifndef FS_FUSE_SYSTEM_PROCESS_H
 #define FS_FUSE_SYSTEM_PROCESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

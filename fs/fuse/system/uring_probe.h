@@ -5,7 +5,6 @@
 #ifndef FS_FUSE_SYSTEM_URING_PROBE_H
 #define FS_FUSE_SYSTEM_URING_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The values are sent to the daemon, and kept in the takeover state. */

@@ -10,7 +10,6 @@
 #define FS_FUSE_TABLES_INODE_COUNTS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #define FS_FUSE_TABLES_OPEN_FILES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/uio.h>
 

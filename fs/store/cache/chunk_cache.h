@@ -9,7 +9,6 @@
 #ifndef FS_STORE_CHUNK_CACHE_H
 #define FS_STORE_CHUNK_CACHE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/limits.h"

@@ -7,7 +7,7 @@
 
 #include "base/lock_order.h"
 
-static _Thread_local void *last_map;
+static thread_local void *last_map;
 
 void *calls_last_map(void)
 {

@@ -9,7 +9,7 @@
 
 enum { QUERY_PAGES = 32, COLD_BYTES_MAX = 4 << 20 };
 
-static _Thread_local struct cold_pages *scan;
+static thread_local struct cold_pages *scan;
 static bool is_forbidden;
 
 void cold_pages_probe(void)

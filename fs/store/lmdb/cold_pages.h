@@ -7,7 +7,6 @@
 #define FS_LMDB_COLD_PAGES_H
 
 #include <lmdb.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { COLD_RUNS_MAX = 512 };

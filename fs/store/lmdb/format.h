@@ -6,7 +6,6 @@
 #ifndef FS_LMDB_FORMAT_H
 #define FS_LMDB_FORMAT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "fs/store/lmdb/page.h"

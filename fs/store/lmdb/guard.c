@@ -27,7 +27,7 @@ struct guard {
 };
 
 /* The pages that this thread has verified in its current epoch. */
-static _Thread_local struct {
+static thread_local struct {
     uint64_t epoch;
     bool has_meta;
     struct {

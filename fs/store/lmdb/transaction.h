@@ -8,7 +8,6 @@
 #define FS_LMDB_TRANSACTION_H
 
 #include <lmdb.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* LMDB's own trees: the lists of free pages, and the roots of the named trees. */

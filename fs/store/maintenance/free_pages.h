@@ -14,8 +14,6 @@
 #ifndef FS_FREE_PAGES_H
 #define FS_FREE_PAGES_H
 
-#include <stdbool.h>
-
 struct store;
 
 /* Takes one step of bounded work, if that makes the free pages substantially more contiguous.

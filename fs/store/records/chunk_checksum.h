@@ -3,7 +3,6 @@
 #define FS_STORE_CHUNK_CHECKSUM_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/hash.h"

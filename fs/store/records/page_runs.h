@@ -9,7 +9,6 @@
 #ifndef FS_PAGE_RUNS_H
 #define FS_PAGE_RUNS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

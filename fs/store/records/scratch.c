@@ -9,7 +9,7 @@ struct buffer {
     size_t size;
 };
 
-static _Thread_local struct buffer buffers[DB_COUNT];
+static thread_local struct buffer buffers[DB_COUNT];
 static pthread_key_t owner; /* its destructor frees a thread's buffers */
 
 static void free_buffers(void *of_thread)

@@ -5,7 +5,6 @@
 #ifndef NODE_REPORT_HEALTH_REASONS_H
 #define NODE_REPORT_HEALTH_REASONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { REASONS_MAX = 48 };

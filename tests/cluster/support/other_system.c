@@ -24,7 +24,6 @@
 #include <fnmatch.h>
 #include <openssl/evp.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -37,7 +36,7 @@
 
 #include <linux/fuse.h>
 
-#define REAL(function) ((__typeof__(function) *)dlsym(RTLD_NEXT, #function))
+#define REAL(function) ((typeof(function) *)dlsym(RTLD_NEXT, #function))
 
 static size_t number_in(const char *variable)
 {

@@ -9,7 +9,6 @@
 #ifndef TESTS_MODEL_PAGE_CACHE_MODEL_H
 #define TESTS_MODEL_PAGE_CACHE_MODEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define BIT(n) (1U << (n))

@@ -5,7 +5,6 @@
 #ifndef TESTS_SUPPORT_RANDOM_REACHED_H
 #define TESTS_SUPPORT_RANDOM_REACHED_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Print the count of @situation, and remember if it is below @minimum. */
@@ -15,6 +14,6 @@ void expect_reached(const char *situation, uint64_t count, uint64_t minimum);
 #define EXPECT_REACHED(counter, minimum) expect_reached(#counter, reached.counter, minimum)
 
 /* Whether this process has stated a minimum, and has reached all of them. */
-bool reached_all(void) __attribute__((warn_unused_result));
+[[nodiscard]] bool reached_all(void);
 
 #endif

@@ -131,7 +131,7 @@ Test(inode_counts, a_duplicate_left_by_an_interrupted_removal_is_dropped)
 enum { STAYING = 100, PASSING = 2000, KILLS_MIN = 20 };
 
 /* Grows and shrinks the table around the inodes that stay. */
-static _Noreturn void churn(struct inode_counts *table, int started)
+[[noreturn]] static void churn(struct inode_counts *table, int started)
 {
     close(started);
     for (;;) {

@@ -443,7 +443,7 @@ Test(repair, of_a_small_chunk_keeps_the_light_digest)
 
 Test(repair, lets_a_scan_continue_that_has_stopped_at_the_corrupt_record)
 {
-    _Static_assert(LARGE_CHUNKS + 2 <= LIGHT_SCAN_PIECE, "even a slow step must reach `small`");
+    static_assert(LARGE_CHUNKS + 2 <= LIGHT_SCAN_PIECE, "even a slow step must reach `small`");
     corrupt(&full, small, 0);
     cr_assert_eq(store_update_sums(full.store), 1);
     cr_assert_eq(store_update_sums(full.store), 0);
