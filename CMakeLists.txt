@@ -33,6 +33,9 @@ if(CMAKE_C_COMPILER_ID STREQUAL GNU)
   # Commands and messages contain unions, and their code expects every field that an initializer omits to be zero.
   # Without this option, GCC clears only the union's initialized member. Clang always clears the rest.
   add_compile_options(-fzero-init-padding-bits=all)
+  # The default of these options depends on how GCC was configured. The static programs need -fPIE.
+  add_compile_options(-fPIE)
+  add_link_options(-pie LINKER:--build-id)
 endif()
 add_compile_definitions(_GNU_SOURCE PAXFS_VERSION="${PROJECT_VERSION}")
 include_directories(${CMAKE_SOURCE_DIR})

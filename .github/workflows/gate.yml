@@ -19,4 +19,4 @@ jobs:
       - run: >
           docker run --rm --init --privileged --cgroupns=host -v /dev:/dev -v /tmp
           -v "$PWD:/src" -v "$RUNNER_TEMP/cmake:/opt/cmake:ro" -e CI=true gcc:16
-          sh -c 'ln -s /opt/cmake/bin/* /usr/local/bin && ln -sf gcc /usr/local/bin/cc && exec /src/.ci/run'
+          sh -c 'ln -s /opt/cmake/bin/* /usr/local/bin && exec /src/.ci/run'

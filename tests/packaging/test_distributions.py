@@ -1,6 +1,6 @@
 """Installations on other distributions, such as `cmake --install` and the RPM package, on test machines
 (machines.py)."""
-import glob, os, shlex, tempfile
+import glob, os, shlex, shutil, tempfile
 
 from harness import REPOSITORY, check, run, test
 from machines import bare_network, service
@@ -36,7 +36,7 @@ def check_installation(machine, prefix):
 @test(needs=package, limit=600)
 def cmake_install_alone_gives_a_working_installation(package):
     tree = build_tree(package)
-    install = "cmake --install " + shlex.quote(tree)
+    install = shlex.join([shutil.which("cmake"), "--install", tree])
     with tempfile.TemporaryDirectory() as temp, bare_network(1) as (machine,):
         # The machine does not see a checkout that is on another filesystem or in /tmp.
         run("tar", "-cPf", temp + "/tree.tar", "--exclude=*.[oa]", tree,

@@ -10,7 +10,7 @@ if(PAXFS_LMDB_SOURCE_DIR)
   endif()
   add_library(lmdb_original STATIC ${PAXFS_LMDB_SOURCE_DIR}/mdb.c ${PAXFS_LMDB_SOURCE_DIR}/midl.c)
   # LMDB reports corruption through its assertions, so they stay on.
-  set_target_properties(lmdb_original PROPERTIES COMPILE_OPTIONS "-O2;-w;-fno-lto;-UNDEBUG"
+  set_target_properties(lmdb_original PROPERTIES COMPILE_OPTIONS "-O2;-w;-fPIE;-fno-lto;-UNDEBUG"
     PREFIX "" OUTPUT_NAME lmdb-original)
   set(lmdb_archive lmdb_original)
   set(lmdb_archive_file $<TARGET_FILE:lmdb_original>)
