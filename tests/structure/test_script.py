@@ -19,9 +19,10 @@ failures=0 result="   Passed"
 [[ $call != *--journal*"--without faults"* ]] || tests/cluster/two-tests "$4"
 [[ ! -e edit ]] || echo edited >>"$(<edit)"
 [[ $0 != *ctest ]] || echo "1/1 Test #7: model_a .....$result    0.01 sec"
-[[ $failures = 0 ]] || echo "100% tests passed, 0 tests failed out of 9" # in the output of the failed program
+[[ $failures = 0 ]] || echo "100% tests passed out of 9" # in the output of the failed program
 [[ ! -e hang || $call != *"$(<hang)"* ]] || { touch hanging && exec sleep 1000; }
-[[ $0 == *ctest ]] && echo "50% tests passed, $failures tests failed out of 1" || echo "1 passed, 0 failed"
+[[ $failures = 0 ]] && summary="100% tests passed" || summary="0% tests passed, 1 tests failed"
+[[ $0 == *ctest ]] && echo "$summary out of 1" || echo "1 passed, 0 failed"
 """
 # Two tests of the suite cluster-rest, with the real journal. Only the first reads a document.
 TWO_TESTS = """#!/usr/bin/env python3
