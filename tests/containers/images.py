@@ -9,6 +9,7 @@ mkdir -p bin etc tmp; chmod 755 .; chmod 1777 tmp
 with_libraries() {
     cp -L --parents "$@" $(ldd "$@" 2>/dev/null | grep -o '[[:space:]]/[^ ]*' | sort -u) .
 }
+cp /etc/ld.so.cache etc # a library may be outside the default directories, as those of GCC 16 are
 with_libraries /bin/busybox
 for name in $(busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; done
 """
