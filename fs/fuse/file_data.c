@@ -1,5 +1,8 @@
 #include "fs/fuse/file_data.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 static void set_piece(struct found *found, const void *bytes, size_t size)
 {
     found->u.data.pieces[0] = (struct iovec){(void *)(uintptr_t)bytes, size};
@@ -38,6 +41,21 @@ int file_data_read_link(struct store_reader *reader, uint64_t ino, struct found 
     int rc = store_readlink(reader, ino, &target, &size);
     set_piece(found, target, size);
     return rc;
+}
+
+int64_t file_data_copy(struct store_reader *reader, uint64_t ino, uint64_t offset, size_t size,
+                       void *bytes)
+{
+    struct found found = {};
+    size_t copied = 0;
+    int rc = file_data_read(reader, ino, offset, size, &found);
+    for (int i = 0; rc == 0 && i < found.u.data.count; i++) {
+        const struct iovec *piece = &found.u.data.pieces[i];
+        memcpy((uint8_t *)bytes + copied, piece->iov_base, piece->iov_len);
+        copied += piece->iov_len;
+    }
+    free(found.memory);
+    return rc < 0 ? rc : (int64_t)copied;
 }
 
 void file_data_from_reply(struct chunk_reply *reply, uint64_t offset, size_t size,

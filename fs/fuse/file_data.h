@@ -10,6 +10,9 @@ int file_data_read(struct store_reader *reader, uint64_t ino, uint64_t offset, s
                    struct found *found);
 /* The same for the target of a symbolic link, which is one piece. */
 int file_data_read_link(struct store_reader *reader, uint64_t ino, struct found *found);
+/* Copies up to @size bytes of a file to @bytes. Returns their number, or -errno. Never waits. */
+int64_t file_data_copy(struct store_reader *reader, uint64_t ino, uint64_t offset, size_t size,
+                       void *bytes);
 /* Sets found->u.data to a part of @reply, which begins with the chunk that contains @offset. Of the
  * attributes, it sets only the size. */
 void file_data_from_reply(struct chunk_reply *reply, uint64_t offset, size_t size,

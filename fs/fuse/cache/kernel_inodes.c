@@ -63,3 +63,15 @@ void kernel_remove_name(struct kernel_inodes *k, const struct fs_change *change)
     for (size_t i = 0; i < count; i++)
         (void)notify_entry(k->notify, parents[i], change->name, change->name_size, deleted);
 }
+
+int kernel_retrieve(struct kernel_inodes *k, uint64_t node, size_t size, struct kernel_retrieval *r)
+{
+    return fuse_lowlevel_notify_retrieve(k->session, node, size, 0, r);
+}
+
+void kernel_on_retrieved(fuse_req_t fuse, void *cookie, fuse_ino_t, off_t, struct fuse_bufvec *data)
+{
+    struct kernel_retrieval *r = cookie;
+    r->done(r, data->buf[0].mem, data->buf[0].size);
+    fuse_reply_none(fuse);
+}

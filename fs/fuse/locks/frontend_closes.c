@@ -7,6 +7,8 @@
 #include "fs/fuse/lock_queue.h"
 
 struct question {
+    struct kernel_retrieval retrieval;
+    struct frontend *frontend;
     uint64_t ino, slot;
     closes_told_fn *told;
     struct question *prev, *next;
@@ -33,12 +35,20 @@ static void mark_read(struct frontend *f, struct question *q)
     q->is_read = true;
 }
 
+static void on_retrieved(struct kernel_retrieval *r, const void *, size_t)
+{
+    struct question *q = container_of(r, struct question, retrieval);
+    mark_read(q->frontend, q);
+}
+
 bool closes_enqueue(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told)
 {
     struct closes *c = &f->closes;
     struct question *q = calloc(1, sizeof *q + f->config.workers * sizeof q->passes[0]);
     if (!q)
         return false;
+    q->retrieval.done = on_retrieved;
+    q->frontend = f;
     q->ino = ino;
     q->slot = slot;
     q->told = told;
@@ -47,7 +57,7 @@ bool closes_enqueue(struct frontend *f, uint64_t ino, uint64_t slot, closes_told
     atomic_fetch_add(&c->count, 1);
     pthread_mutex_unlock(&c->lock);
     /* None of its pages, please: the kernel answers that by a request too. */
-    if (fuse_lowlevel_notify_retrieve(f->session, ino, 0, 0, q) == 0)
+    if (kernel_retrieve(&f->inodes, ino, 0, &q->retrieval) == 0)
         return false;
     /* The kernel has forgotten the inode, which comes after the last close. */
     mark_read(f, q);
@@ -58,14 +68,6 @@ void closes_await(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_f
 {
     if (closes_enqueue(f, ino, slot, told))
         closes_tick(f);
-}
-
-void closes_on_retrieved(fuse_req_t fuse, void *cookie, fuse_ino_t ino, off_t offset,
-                         struct fuse_bufvec *data)
-{
-    (void)ino, (void)offset, (void)data;
-    mark_read(fuse_req_userdata(fuse), cookie);
-    fuse_reply_none(fuse);
 }
 
 /* Not while a lock that was closed waits for what a killed process still had under way. */

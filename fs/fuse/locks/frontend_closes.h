@@ -26,8 +26,4 @@ void closes_pass(struct worker *w);
 /* Wake whoever is waited for once more. */
 void closes_tick(struct frontend *f);
 
-/* The answer to the request to be queued. */
-void closes_on_retrieved(fuse_req_t fuse, void *cookie, fuse_ino_t ino, off_t offset,
-                         struct fuse_bufvec *data);
-
 #endif

@@ -124,7 +124,7 @@ static void log_of_libfuse(enum fuse_log_level level, const char *format, va_lis
 
 static int session_new(struct frontend *f)
 {
-    struct fuse_lowlevel_ops ops = {.init = on_init, .retrieve_reply = closes_on_retrieved};
+    struct fuse_lowlevel_ops ops = {.init = on_init, .retrieve_reply = kernel_on_retrieved};
     frontend_read_ops(&ops);
     frontend_readdir_ops(&ops);
     frontend_xattr_ops(&ops);

@@ -43,13 +43,17 @@ bool sqlite_excludes_readers(const struct fs_lock *l)
     return (l->flags & FS_LOCK_EXCLUSIVE) && (l->start != RESERVED || l->end != RESERVED);
 }
 
+static uint32_t decode_page_size(uint32_t stored)
+{
+    return stored == 1 ? SQLITE_PAGE_MAX : stored;
+}
+
 uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
 {
     static const char magic[] = "SQLite format 3";
     if (size < SQLITE_PREFIX_SIZE || memcmp(bytes, magic, sizeof magic) != 0)
         return 0;
-    uint32_t stored = (uint32_t)bytes[sizeof magic] << 8 | bytes[sizeof magic + 1];
-    return stored == 1 ? SQLITE_PAGE_MAX : stored;
+    return decode_page_size((uint32_t)bytes[sizeof magic] << 8 | bytes[sizeof magic + 1]);
 }
 
 enum sqlite_journal sqlite_journal_mode(const uint8_t *bytes, size_t size)
@@ -96,26 +100,51 @@ static bool is_commit_header(const uint8_t *header)
     return header[4] || header[5] || header[6] || header[7];
 }
 
+static enum sqlite_write classify(struct sqlite_writer *w, uint64_t offset, const void *bytes,
+                                  size_t size)
+{
+    if (w->commit_page)
+        return offset == w->commit_page && is_page(offset, size) ? SQLITE_COMMIT_WRITE
+                                                                 : SQLITE_OTHER_WRITE;
+    if (is_page(offset, size)) {
+        w->page_size = (uint32_t)size;
+        w->pages_end = offset + size > w->pages_end ? offset + size : w->pages_end;
+        return SQLITE_PAGE_WRITE;
+    }
+    if (!is_frame_header(offset, size))
+        return SQLITE_OTHER_WRITE;
+    if (offset < w->pages_end)
+        return is_commit_header(bytes) ? SQLITE_COMMIT_WRITE : SQLITE_LAST_HEADER_WRITE;
+    w->commit_page = is_commit_header(bytes) ? offset + size : 0;
+    return SQLITE_FIRST_HEADER_WRITE;
+}
+
 /* After the commit frame, SQLite may rewrite checksums or add padding. Those writes look like new
  * frames, but the commit depends on them. */
 enum sqlite_write sqlite_classify_write(struct sqlite_writer *w, uint64_t offset, const void *bytes,
                                         size_t size)
 {
-    const struct sqlite_writer before = *w;
-    *w = (struct sqlite_writer){.is_uncommitted = false};
-    if (!before.is_uncommitted)
+    bool restarts_file = offset == 0 && size == SQLITE_WAL_HEADER_SIZE && !w->commit_page;
+    if (!w->is_uncommitted || restarts_file)
         return SQLITE_OTHER_WRITE;
-    if (before.page_offset) {
-        if (offset != before.page_offset || !is_page(offset, size))
-            return SQLITE_OTHER_WRITE;
-        w->is_uncommitted = !before.is_commit;
-        return before.is_commit ? SQLITE_COMMIT_WRITE : SQLITE_UNCOMMITTED_WRITE;
+    enum sqlite_write kind = classify(w, offset, bytes, size);
+    w->is_uncommitted = kind != SQLITE_OTHER_WRITE && kind != SQLITE_COMMIT_WRITE;
+    return kind;
+}
+
+/* The index has the byte order of its host. */
+uint64_t sqlite_committed_end(const uint8_t index[static SQLITE_INDEX_HEADERS_SIZE])
+{
+    enum { PAGE_SIZE_OFFSET = 14, FRAMES_OFFSET = 16, COPY_SIZE = SQLITE_INDEX_HEADERS_SIZE / 2 };
+    uint64_t end = 0;
+    for (const uint8_t *copy = index; copy < index + SQLITE_INDEX_HEADERS_SIZE; copy += COPY_SIZE) {
+        uint16_t stored_size;
+        uint32_t frames;
+        memcpy(&stored_size, copy + PAGE_SIZE_OFFSET, sizeof stored_size);
+        memcpy(&frames, copy + FRAMES_OFFSET, sizeof frames);
+        uint64_t frame_size = SQLITE_FRAME_HEADER_SIZE + decode_page_size(stored_size);
+        if (frames > 0 && SQLITE_WAL_HEADER_SIZE + frames * frame_size > end)
+            end = SQLITE_WAL_HEADER_SIZE + frames * frame_size;
     }
-    if (is_frame_header(offset, size)) {
-        *w = (struct sqlite_writer){true, is_commit_header(bytes), offset + size};
-        return SQLITE_UNCOMMITTED_WRITE;
-    }
-    /* A transaction can also restart the file, and overwrite the pages of its own frames. */
-    w->is_uncommitted = (offset == 0 && size == SQLITE_WAL_HEADER_SIZE) || is_page(offset, size);
-    return SQLITE_OTHER_WRITE;
+    return end;
 }

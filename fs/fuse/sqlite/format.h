@@ -53,21 +53,32 @@ uint8_t sqlite_lock_mask(const struct fs_lock *l);
 /* The range of @l has no other bytes. */
 bool sqlite_is_transaction_lock(const struct fs_lock *l);
 
-/* FILE-wal has a header, and then frames. SQLite writes a frame's header and its page separately.
- */
+/* FILE-wal has a header, and then frames. SQLite writes a frame's header and its page separately:
+ * up to version 3.54 the header first, and from 3.55 on usually the page first. */
 enum { SQLITE_WAL_HEADER_SIZE = 32, SQLITE_FRAME_HEADER_SIZE = 24, SQLITE_PAGE_MAX = 65536 };
+
+/* FILE-shm begins with two copies of the index's header, which a commit writes one by one. */
+enum { SQLITE_INDEX_HEADERS_SIZE = 96 };
+
+/* The end of the last committed frame in FILE-wal according to either copy, or 0. */
+uint64_t sqlite_committed_end(const uint8_t index[static SQLITE_INDEX_HEADERS_SIZE]);
 
 /* Follows the writes to FILE-wal, from the grant of the write lock on. */
 struct sqlite_writer {
     bool is_uncommitted;  /* all writes were understood, and no commit frame is complete */
-    bool is_commit;       /* the previous write was the header of a commit frame */
-    uint64_t page_offset; /* the end of the previous write, if that was a frame's header; or 0 */
+    uint32_t page_size;   /* 0 until a page is written */
+    uint64_t pages_end;   /* of the highest page that was written */
+    uint64_t commit_page; /* the offset of the page that a commit frame still lacks; or 0 */
 };
 
 enum sqlite_write {
     SQLITE_OTHER_WRITE,
-    SQLITE_UNCOMMITTED_WRITE, /* a part of a frame that readers and recovery still ignore */
-    SQLITE_COMMIT_WRITE,      /* it completes the first commit frame */
+    /* Parts of frames that readers and recovery still ignore: */
+    SQLITE_PAGE_WRITE,
+    SQLITE_FIRST_HEADER_WRITE, /* it precedes its page */
+    SQLITE_LAST_HEADER_WRITE,  /* its page may have been written */
+    /* It may complete the first commit frame: */
+    SQLITE_COMMIT_WRITE,
 };
 
 enum sqlite_write sqlite_classify_write(struct sqlite_writer *w, uint64_t offset, const void *bytes,

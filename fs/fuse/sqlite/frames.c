@@ -1,35 +1,13 @@
-#include "fs/fuse/sqlite/frames.h"
+#include "fs/fuse/sqlite/frames_internal.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <utlist.h>
 
 #include "base/assert.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/sqlite/format.h"
-#include "fs/fuse/tables/sqlite_memory.h"
-
-struct transaction {
-    struct sqlite_buffer *buffer;
-    uint8_t *data;
-    struct sqlite_writer writer;
-    struct call *send;    /* the buffer's write in progress, which has no FUSE request; or NULL */
-    struct call *waiters; /* for the end of `send`, linked by `later` */
-    bool holds_unlocks;
-};
-
-struct sqlite_frames {
-    pthread_mutex_t lock;
-    _Atomic uint32_t count; /* of used entries; while it is 0, no request takes the lock */
-    bool is_stopped;        /* the buffers may belong to the next mount */
-    struct sqlite_memory *own_memory;
-    void (*on_unlocked)(struct frontend *f);
-    struct transaction all[SQLITE_BUFFERS_MAX];
-};
 
 struct sqlite_frames *sqlite_frames_new(const struct frontend_config *config,
                                         void (*on_unlocked)(struct frontend *f))
@@ -62,21 +40,12 @@ void sqlite_frames_free(struct sqlite_frames *s)
     free(s);
 }
 
-/* With @wal 0, this finds a free entry. */
-static struct transaction *find_locked(struct sqlite_frames *s, uint64_t wal)
+struct transaction *frames_find_locked(struct sqlite_frames *s, uint64_t wal)
 {
     for (size_t i = 0; i < SQLITE_BUFFERS_MAX && !s->is_stopped; i++)
         if (s->all[i].buffer->wal == wal)
             return &s->all[i];
     return NULL;
-}
-
-static void free_if_ended_locked(struct sqlite_frames *s, struct sqlite_buffer *b)
-{
-    if (b->is_unlocked && b->size == 0) {
-        b->wal = 0;
-        s->count--;
-    }
 }
 
 /* ---- calls that wait for a buffer ---- */
@@ -94,7 +63,7 @@ static uint64_t handle_of(const struct call *c)
     return c->is_sync ? c->request.stream.handle : c->u.read.through;
 }
 
-static void answer_collected(struct call *c)
+void frames_answer_collected(struct call *c)
 {
     c->u.change.answer(c, &(struct fs_outcome){.attr.ino = c->u.change.ino});
 }
@@ -112,7 +81,7 @@ static void continue_call(struct call *c, int error)
     } else {
         bool is_awaited = call_claim(c);
         if (is_awaited && is_collected(c))
-            answer_collected(c);
+            frames_answer_collected(c);
         else if (is_awaited)
             read_op_serve_later(&c->u.read);
         call_unref(c);
@@ -121,23 +90,30 @@ static void continue_call(struct call *c, int error)
 
 /* ---- sending ---- */
 
-/* Returns the state before the end. The buffer is emptied before the node forgets the outcome, so
- * the next daemon cannot write it twice. */
-static struct transaction end_send(struct sqlite_frames *s, const struct call *send, int error)
+static void settle(struct frontend *f, struct transaction *t);
+
+static struct transaction *sender_locked(struct sqlite_frames *s, const struct call *send)
 {
-    LOCK_UNTIL_RETURN(s);
     struct transaction *t = s->all;
     while (t->send != send)
         t++;
-    const struct transaction before = *t;
-    t->send = t->waiters = NULL;
-    t->holds_unlocks = false;
+    return t;
+}
+
+/* Returns the transaction of @send, and sets *@waiters. The buffer is emptied before the node
+ * forgets the outcome, so the next daemon cannot write it twice. */
+static struct transaction *end_send(struct sqlite_frames *s, const struct call *send, int error,
+                                    struct call **waiters)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct transaction *t = sender_locked(s, send);
+    *waiters = t->waiters;
+    t->send = t->waiters = nullptr;
     if (!s->is_stopped) {
         t->buffer->error = error;
         t->buffer->size = 0;
-        free_if_ended_locked(s, t->buffer);
     }
-    return before;
+    return t;
 }
 
 /* The kernel has raised its size with each reply, but may since have cached the old data. */
@@ -160,16 +136,14 @@ static void on_sent(struct request *request, int failure, const struct fs_outcom
         doubted_sizes_add(&f->doubted_sizes, send->u.change.ino);
     else
         update_pages(send, &outcome->attr);
-    struct transaction ended = end_send(f->sqlite.frames, send, error);
-    for (struct call *c; (c = ended.waiters);) {
-        ended.waiters = c->later;
-        c->later = NULL;
+    struct call *waiters;
+    struct transaction *t = end_send(f->sqlite.frames, send, error, &waiters);
+    for (struct call *c; (c = waiters);) {
+        waiters = c->later;
+        c->later = nullptr;
         continue_call(c, handle_of(c) == send->fence.handle ? error : 0);
     }
-    if (ended.holds_unlocks) {
-        unlocks_let_go(&f->calls);
-        f->sqlite.frames->on_unlocked(f);
-    }
+    settle(f, t);
     call_unref(send);
 }
 
@@ -178,18 +152,35 @@ static void precede(struct request *request, const struct touched *touched)
     frontend_on_ahead(container_of(request, struct call, request)->frontend, 0, touched);
 }
 
-static bool has_lost_lock(struct frontend *f, const struct sqlite_buffer *b)
+static bool has_lost_lock(struct frontend *f, const struct transaction *t)
 {
-    return stopped_is(f) || locked_look(f->locked, b->lock.ino, b->lock.handle).is_lost;
+    const struct locked_key *lock = &t->buffer->lock;
+    return t->is_lost || f->sqlite.frames->is_stopped || stopped_is(f) ||
+           locked_look(f->locked, lock->ino, lock->handle).is_lost;
 }
 
-/* Returns the argument for submit(), which is NULL if there is nothing new to send. The command
- * names its service, because the writer may have exited when a fence is checked. */
-static struct call *prepare_send_locked(struct frontend *f, struct transaction *t)
+static struct call *new_send(struct frontend *f, const struct sqlite_buffer *b,
+                             struct request request)
+{
+    struct call *send = malloc(sizeof *send);
+    ASSERT(send); /* the next daemon then sends the buffer */
+    *send = (struct call){
+        .request = request,
+        .frontend = f,
+        .epoch = pages_epoch(f->caches.pages),
+        .refs = 1,
+        .fence = {.handle = b->handle, .service = b->service, .is_named = true},
+        .u.change = {.ino = b->wal, .offset = b->offset, .size = b->size},
+    };
+    frontend_ref(f);
+    return send;
+}
+
+/* Returns the argument for submit(). The command names its service, because the writer may have
+ * exited when a fence is checked. */
+static struct call *prepare_write_locked(struct frontend *f, struct transaction *t)
 {
     const struct sqlite_buffer *b = t->buffer;
-    if (t->send || b->size == 0)
-        return NULL;
     const struct fs_command write = {.op = FS_WRITE,
                                      .ino = b->wal,
                                      .offset = b->offset,
@@ -200,22 +191,13 @@ static struct call *prepare_send_locked(struct frontend *f, struct transaction *
                                      .flags = b->flags,
                                      .has_service = true,
                                      .service = b->service};
-    t->send = malloc(sizeof *t->send);
-    ASSERT(t->send); /* the next daemon then sends the buffer */
-    *t->send = (struct call){
-        .request = {.complete = on_sent,
-                    .precede = precede,
-                    .call = b->call,
-                    .patient = true,
-                    .skips_room_wait = true},
-        .frontend = f,
-        .epoch = pages_epoch(f->caches.pages),
-        .refs = 1,
-        .fence = {.handle = b->handle, .service = b->service, .is_named = true},
-        .u.change = {.ino = b->wal, .offset = b->offset, .size = b->size},
-    };
-    frontend_ref(f);
-    if (!has_lost_lock(f, b))
+    t->send = new_send(f, b,
+                       (struct request){.complete = on_sent,
+                                        .precede = precede,
+                                        .call = b->call,
+                                        .patient = true,
+                                        .skips_room_wait = true});
+    if (!has_lost_lock(f, t))
         (void)request_encode(&t->send->request, &write);
     return t->send;
 }
@@ -223,27 +205,62 @@ static struct call *prepare_send_locked(struct frontend *f, struct transaction *
 /* Without the lock. A write that was not encoded fails. */
 static void submit(struct call *send)
 {
-    if (send && send->request.bytes)
+    if (!send)
+        return;
+    const struct frontend_backend *backend = &send->frontend->config.backend;
+    if (send->request.run)
+        backend->wait(backend->context, &send->request, WAIT_READ_INDEX);
+    else if (send->request.bytes)
         call_submit(send);
-    else if (send)
-        on_sent(&send->request, -EIO, NULL);
+    else
+        on_sent(&send->request, -EIO, nullptr);
 }
 
-/* Only the writer's descriptor starts a send. Its lock may be broken without this host's knowledge,
- * and the frames of an idle or dead writer would then overwrite the commits of its successor. */
-static bool must_follow(const struct transaction *t, uint64_t handle)
+static void on_store_current(struct request *request, int error, struct store_reader *reader)
 {
-    return t && (t->send || t->buffer->handle == handle);
+    struct call *read = container_of(request, struct call, request);
+    struct frontend *f = read->frontend;
+    struct sqlite_frames *s = f->sqlite.frames;
+    pthread_mutex_lock(&s->lock);
+    struct transaction *t = sender_locked(s, read);
+    const struct locked_key writer = t->buffer->lock;
+    pthread_mutex_unlock(&s->lock);
+    if (error || !sqlite_instance_has_database(f, reader, writer)) {
+        on_sent(request, -EIO, nullptr);
+        return;
+    }
+    pthread_mutex_lock(&s->lock);
+    struct call *write = prepare_write_locked(f, t);
+    pthread_mutex_unlock(&s->lock);
+    submit(write);
+    call_unref(read);
 }
 
-/* Sends the buffer of @wal, and then continues @c. */
-static void send_before(struct call *c, uint64_t wal)
+/* The writer may have been idle for long, and its locks may be broken without this host's
+ * knowledge. Its frames would then overwrite the commits of its successor. Unless the writer itself
+ * uses FILE-wal, a send therefore begins with a linearizable read of those locks. */
+static struct call *prepare_read_locked(struct frontend *f, struct transaction *t)
+{
+    t->send = new_send(f, t->buffer, (struct request){.run = on_store_current});
+    return t->send;
+}
+
+/* @reads_data: the call is a READ. Without rule 2 of frames.h, it could be that of a commit. */
+static bool must_follow(const struct transaction *t, uint64_t handle, bool reads_data)
+{
+    return t && (t->send || t->buffer->handle == handle || (reads_data && t->buffer->size > 0));
+}
+
+void frames_send_before(struct call *c, uint64_t wal)
 {
     struct sqlite_frames *s = c->frontend->sqlite.frames;
     pthread_mutex_lock(&s->lock);
-    struct transaction *t = find_locked(s, wal);
-    if (must_follow(t, handle_of(c)) && t->buffer->size > 0) {
-        struct call *send = prepare_send_locked(c->frontend, t);
+    struct transaction *t = frames_find_locked(s, wal);
+    if (must_follow(t, handle_of(c), !c->op && c->u.read.size > 0) && t->buffer->size > 0) {
+        struct call *send = nullptr;
+        if (!t->send)
+            send = t->buffer->handle == handle_of(c) ? prepare_write_locked(c->frontend, t)
+                                                     : prepare_read_locked(c->frontend, t);
         LL_APPEND2(t->waiters, c, later);
         request_set_wait(&c->request, WAIT_CONFIRMATION);
         pthread_mutex_unlock(&s->lock);
@@ -263,88 +280,192 @@ void sqlite_frames_begin(struct frontend *f, struct locked_key lock, uint16_t se
 {
     struct sqlite_frames *s = f->sqlite.frames;
     LOCK_UNTIL_RETURN(s);
-    struct transaction *t = find_locked(s, wal) ? NULL : find_locked(s, 0);
+    struct transaction *t = frames_find_locked(s, wal) ? NULL : frames_find_locked(s, 0);
     if (!t || !f->kernel.maps_direct)
         return;
     if (f->config.layout)
         atomic_fetch_or(f->config.layout, TAKEOVER_HAS_SQLITE);
     *t->buffer = (struct sqlite_buffer){.lock = lock, .service = service};
     t->buffer->wal = wal;
-    t->writer = (struct sqlite_writer){.is_uncommitted = true};
+    *t = (struct transaction){.buffer = t->buffer, .data = t->data, .writer.is_uncommitted = true};
     s->count++;
 }
 
-static void discard_locked(struct frontend *f, struct sqlite_buffer *b)
+static void on_refusal_checked(struct frontend *f, struct sqlite_refusal *refusal)
 {
-    if (b->size > 0)
-        doubted_sizes_add(&f->doubted_sizes, b->wal);
+    struct transaction *t = container_of(refusal, struct transaction, refusal);
+    pthread_mutex_lock(&f->sqlite.frames->lock);
+    t->checks_refusal = false;
+    pthread_mutex_unlock(&f->sqlite.frames->lock);
+    settle(f, t);
+}
+
+/* After a close, the error of refused frames stays, because SQLite may still try to commit. */
+static void free_if_ended_locked(struct sqlite_frames *s, struct transaction *t)
+{
+    struct sqlite_buffer *b = t->buffer;
+    if (!s->is_stopped && b->wal && (b->is_unlocked || (t->has_left_lock && !b->error))) {
+        b->wal = 0;
+        s->count--;
+    }
+}
+
+enum step { STEP_NONE, STEP_SEND, STEP_CHECK_REFUSAL, STEP_LET_GO };
+
+static enum step next_step_locked(struct frontend *f, struct transaction *t)
+{
+    struct sqlite_frames *s = f->sqlite.frames;
+    struct sqlite_buffer *b = t->buffer;
+    if (!t->holds_unlocks || t->send || (t->checks_refusal && !s->is_stopped))
+        return STEP_NONE;
+    if (!s->is_stopped && b->size > 0)
+        return STEP_SEND;
+    if (!s->is_stopped && b->error && t->has_left_lock && !has_lost_lock(f, t)) {
+        t->refusal = (struct sqlite_refusal){
+            .writer = b->lock, .offset = b->offset, .done = on_refusal_checked};
+        t->has_left_lock = false;
+        t->checks_refusal = true;
+        return STEP_CHECK_REFUSAL;
+    }
+    t->holds_unlocks = false;
+    free_if_ended_locked(s, t);
+    return STEP_LET_GO;
+}
+
+/* Takes the next step that the held unlocks wait for. Without the lock. */
+static void settle(struct frontend *f, struct transaction *t)
+{
+    struct sqlite_frames *s = f->sqlite.frames;
+    pthread_mutex_lock(&s->lock);
+    enum step step = next_step_locked(f, t);
+    struct call *send = step == STEP_SEND ? prepare_read_locked(f, t) : nullptr;
+    pthread_mutex_unlock(&s->lock);
+    submit(send);
+    if (step == STEP_CHECK_REFUSAL)
+        sqlite_instance_check_refusal(f, &t->refusal);
+    if (step == STEP_LET_GO) {
+        unlocks_let_go(&f->calls);
+        s->on_unlocked(f);
+    }
+}
+
+static void discard_if_lost_locked(struct frontend *f, struct transaction *t)
+{
+    struct sqlite_buffer *b = t->buffer;
+    if (t->send || b->size == 0 || !has_lost_lock(f, t))
+        return;
+    doubted_sizes_add(&f->doubted_sizes, b->wal);
+    b->error = EIO;
     b->size = 0;
 }
 
-/* The frames of a rollback or of a killed process must not land on those of the next writer. */
-static void end_locked(struct frontend *f, struct transaction *t)
+/* What the writer gives up. */
+enum ending {
+    ENDS_NOTHING,
+    ENDS_OTHER_LOCK,  /* it may be on the main file, and admit a successor that needs no FILE-shm */
+    ENDS_WRITE_LOCK,  /* possibly without SQLite's knowledge */
+    ENDS_TRANSACTION, /* by an unlock, or by closing FILE-wal */
+};
+
+/* Returns true if unlocks must wait. The caller must then call settle(). */
+static bool end_locked(struct frontend *f, struct transaction *t, enum ending ending)
 {
-    t->buffer->is_unlocked = true;
-    t->writer.is_uncommitted = false;
-    if (!t->send) {
-        discard_locked(f, t->buffer);
-        free_if_ended_locked(f->sqlite.frames, t->buffer);
-    } else if (!t->holds_unlocks) {
-        t->holds_unlocks = true;
-        unlocks_hold(&f->calls);
+    struct sqlite_buffer *b = t->buffer;
+    if (ending == ENDS_NOTHING || f->sqlite.frames->is_stopped || !b->wal)
+        return false;
+    if (ending == ENDS_TRANSACTION)
+        b->is_unlocked = true;
+    if (ending != ENDS_OTHER_LOCK) {
+        t->has_left_lock = true;
+        t->writer.is_uncommitted = false;
     }
+    discard_if_lost_locked(f, t);
+    if (t->holds_unlocks)
+        return true;
+    t->holds_unlocks = b->size > 0 || (b->error && t->has_left_lock && !has_lost_lock(f, t));
+    if (t->holds_unlocks)
+        unlocks_hold(&f->calls);
+    else
+        free_if_ended_locked(f->sqlite.frames, t);
+    return t->holds_unlocks;
 }
 
-void sqlite_frames_end(struct frontend *f, uint64_t shm, uint64_t owner, bool may_commit)
+typedef enum ending ending_fn(const struct sqlite_buffer *b, struct locked_key given_up);
+
+static bool end_each(struct frontend *f, ending_fn *ending_of, struct locked_key given_up)
 {
     struct sqlite_frames *s = f->sqlite.frames;
+    uint32_t holding = 0;
     if (s->count == 0)
-        return;
-    LOCK_UNTIL_RETURN(s);
-    for (struct transaction *t = s->all; t < s->all + SQLITE_BUFFERS_MAX && !s->is_stopped; t++) {
-        const struct sqlite_buffer *b = t->buffer;
-        if (!b->wal || b->lock.ino != shm || b->lock.owner != owner)
-            continue;
-        if (may_commit && b->size > 0 && !t->send && !has_lost_lock(f, b))
-            t->writer.is_uncommitted = false;
-        else
-            end_locked(f, t);
-    }
+        return false;
+    pthread_mutex_lock(&s->lock);
+    for (size_t i = 0; i < SQLITE_BUFFERS_MAX; i++)
+        holding |= (uint32_t)end_locked(f, &s->all[i], ending_of(s->all[i].buffer, given_up)) << i;
+    pthread_mutex_unlock(&s->lock);
+    for (size_t i = 0; i < SQLITE_BUFFERS_MAX; i++)
+        if (holding >> i & 1)
+            settle(f, &s->all[i]);
+    return holding != 0;
+}
+
+static enum ending ending_of_unlock(const struct sqlite_buffer *b, struct locked_key shm)
+{
+    return b->lock.ino == shm.ino && b->lock.owner == shm.owner ? ENDS_TRANSACTION : ENDS_NOTHING;
+}
+
+bool sqlite_frames_end(struct frontend *f, uint64_t shm, uint64_t owner)
+{
+    return end_each(f, ending_of_unlock, (struct locked_key){.ino = shm, .owner = owner});
+}
+
+static enum ending ending_of_close(const struct sqlite_buffer *b, struct locked_key file)
+{
+    if (b->lock.owner != file.owner)
+        return ENDS_NOTHING;
+    return b->lock.ino == file.ino ? ENDS_WRITE_LOCK : ENDS_OTHER_LOCK;
+}
+
+void sqlite_frames_on_close(struct frontend *f, uint64_t ino, uint64_t owner)
+{
+    if (f->sqlite.frames->count > 0 && locked_has_owner(f->locked, ino, owner))
+        end_each(f, ending_of_close, (struct locked_key){.ino = ino, .owner = owner});
+}
+
+static enum ending ending_of_release(const struct sqlite_buffer *b, struct locked_key file)
+{
+    return b->wal == file.ino && b->handle == file.handle ? ENDS_TRANSACTION : ENDS_NOTHING;
 }
 
 void sqlite_frames_on_release(struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    struct sqlite_frames *s = f->sqlite.frames;
-    if (s->count == 0)
-        return;
-    LOCK_UNTIL_RETURN(s);
-    struct transaction *t = find_locked(s, ino);
-    if (t && t->buffer->handle == handle)
-        end_locked(f, t);
+    end_each(f, ending_of_release, (struct locked_key){.ino = ino, .handle = handle});
 }
 
+/* The previous daemon's command keeps its sequence number only if it is submitted now. */
 static struct call *inherit(struct frontend *f, struct transaction *t)
 {
     const struct frontend_backend *backend = &f->config.backend;
-    struct sqlite_buffer *b = t->buffer;
+    const struct sqlite_buffer *b = t->buffer;
     bool was_submitted = b->wal && b->size > 0 && backend->has_heir(backend->context, b->call);
     LOCK_UNTIL_RETURN(f->sqlite.frames);
     if (f->sqlite.frames->is_stopped || b->wal == 0)
-        return NULL;
-    if (f->config.has_new_node_id && b->size > 0) { /* the locks belonged to the previous ID */
-        b->error = EIO;
-        discard_locked(f, b);
+        return nullptr;
+    if (f->config.has_new_node_id) { /* the locks belonged to the previous ID */
+        t->is_lost = true;
+        discard_if_lost_locked(f, t);
     }
-    struct call *send = was_submitted ? prepare_send_locked(f, t) : NULL;
-    if (b->is_unlocked)
-        end_locked(f, t);
+    struct call *send = was_submitted && b->size > 0 ? prepare_write_locked(f, t) : nullptr;
+    end_locked(f, t, b->is_unlocked ? ENDS_TRANSACTION : ENDS_NOTHING);
     return send;
 }
 
 void sqlite_frames_resume(struct frontend *f)
 {
-    for (size_t i = 0; i < SQLITE_BUFFERS_MAX; i++)
-        submit(inherit(f, &f->sqlite.frames->all[i]));
+    struct sqlite_frames *s = f->sqlite.frames;
+    for (struct transaction *t = s->all; t < s->all + SQLITE_BUFFERS_MAX; t++) {
+        submit(inherit(f, t));
+        settle(f, t);
+    }
 }
 
 static void cancel(struct frontend *f, struct call *send)
@@ -359,14 +480,18 @@ void sqlite_frames_discard(struct frontend *f, uint64_t wal)
 {
     struct sqlite_frames *s = f->sqlite.frames;
     pthread_mutex_lock(&s->lock);
-    struct transaction *t = find_locked(s, wal);
+    struct transaction *t = frames_find_locked(s, wal);
     struct call *send = t ? t->send : NULL;
     if (send)
         atomic_fetch_add(&send->refs, 1);
-    if (t)
-        end_locked(f, t);
+    if (t) {
+        t->is_lost = true;
+        end_locked(f, t, ENDS_TRANSACTION);
+    }
     pthread_mutex_unlock(&s->lock);
     cancel(f, send);
+    if (t)
+        settle(f, t);
 }
 
 void sqlite_frames_stop(struct frontend *f)
@@ -380,77 +505,11 @@ void sqlite_frames_stop(struct frontend *f)
             atomic_fetch_add(&send->refs, 1);
         pthread_mutex_unlock(&s->lock);
         cancel(f, send);
+        settle(f, &s->all[i]);
     }
 }
 
-/* ---- requests ---- */
-
-/* The write needs nothing that the command of a buffer lacks. */
-static bool is_plain(const struct call *c, const struct fs_command *write)
-{
-    return !c->request.is_durable && !c->request.epoch && !write->through && !write->group_count &&
-           (c->u.change.open_flags & (O_ACCMODE | O_APPEND)) == O_RDWR;
-}
-
-static bool append_locked(struct transaction *t, const struct call *c,
-                          const struct fs_command *write)
-{
-    struct sqlite_buffer *b = t->buffer;
-    if (t->send || b->error || !is_plain(c, write))
-        return false;
-    if (b->size == 0) {
-        b->handle = c->fence.handle;
-        b->offset = write->offset;
-        b->call = c->request.call + 1;
-        b->uid = write->uid;
-        b->gid = write->gid;
-        b->flags = write->flags;
-    }
-    if (c->fence.handle != b->handle || write->offset != b->offset + b->size ||
-        write->data_size > WRITE_SIZE_MAX - b->size)
-        return false;
-    memcpy(t->data + b->size, write->data, write->data_size);
-    b->size += write->data_size;
-    b->last_call = c->request.call;
-    return true;
-}
-
-enum collected { COLLECTED_NOT, COLLECTED_RETURNS, COLLECTED_WAITS };
-
-static enum collected collect(struct sqlite_frames *s, const struct call *c,
-                              const struct fs_command *write)
-{
-    LOCK_UNTIL_RETURN(s);
-    struct transaction *t = find_locked(s, write->ino);
-    if (!t)
-        return COLLECTED_NOT;
-    if (t->buffer->last_call == c->request.call) /* it was resent */
-        return COLLECTED_WAITS;
-    if (write->lock.owner != t->buffer->lock.owner) /* 0 for a write through the page cache */
-        t->writer.is_uncommitted = false;
-    enum sqlite_write kind =
-        sqlite_classify_write(&t->writer, write->offset, write->data, write->data_size);
-    if (kind == SQLITE_OTHER_WRITE || !append_locked(t, c, write))
-        return COLLECTED_NOT;
-    bool is_full = t->buffer->size + SQLITE_FRAME_HEADER_SIZE + write->data_size > WRITE_SIZE_MAX;
-    return kind == SQLITE_COMMIT_WRITE || is_full ? COLLECTED_WAITS : COLLECTED_RETURNS;
-}
-
-bool sqlite_frames_collect(struct call *c, const struct fs_command *command)
-{
-    struct sqlite_frames *s = c->frontend->sqlite.frames;
-    if (s->count == 0 || command->op != FS_WRITE)
-        return false;
-    enum collected collected = collect(s, c, command);
-    if (collected == COLLECTED_RETURNS) {
-        answer_collected(c);
-        call_unref(c);
-        call_unref(c);
-    } else if (collected == COLLECTED_WAITS && call_wait(c)) {
-        send_before(c, command->ino);
-    }
-    return collected != COLLECTED_NOT;
-}
+/* ---- calls that must follow the frames ---- */
 
 /* The store lacks data of @ino below the offset @end, which a call through @handle must follow. */
 static bool lacks_data(struct sqlite_frames *s, uint64_t ino, uint64_t handle, uint64_t end)
@@ -458,8 +517,8 @@ static bool lacks_data(struct sqlite_frames *s, uint64_t ino, uint64_t handle, u
     if (s->count == 0 || ino == 0)
         return false;
     LOCK_UNTIL_RETURN(s);
-    const struct transaction *t = find_locked(s, ino);
-    return must_follow(t, handle) && (t->buffer->size > 0 || t->buffer->error) &&
+    const struct transaction *t = frames_find_locked(s, ino);
+    return must_follow(t, handle, end != UINT64_MAX) && (t->buffer->size > 0 || t->buffer->error) &&
            t->buffer->offset < end;
 }
 
@@ -472,7 +531,7 @@ bool sqlite_frames_delay(struct call *c)
     /* The previous daemon's command keeps its sequence number only if it is submitted now. */
     if (c->op && c->u.change.is_resent && backend->has_heir(backend->context, c->request.call))
         return false;
-    send_before(c, ino);
+    frames_send_before(c, ino);
     return true;
 }
 
@@ -489,5 +548,5 @@ void sqlite_frames_serve(const struct read_op *op)
         return;
     c->awaits_cluster = !handle_is_writable(op->through); /* the writer must not read stale data */
     if (call_wait(c))
-        send_before(c, op->ino);
+        frames_send_before(c, op->ino);
 }

@@ -173,15 +173,18 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
 
 bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock *unlock)
 {
-    if (covers(unlock, SQLITE_WRITE_BYTE) || covers(unlock, SQLITE_OPEN_BYTE))
-        sqlite_frames_end(f, ino, unlock->owner, !sqlite_is_transaction_lock(unlock));
+    bool awaits_frames = false;
+    if (!sqlite_is_transaction_lock(unlock))
+        sqlite_frames_on_close(f, ino, unlock->owner);
+    else if (covers(unlock, SQLITE_WRITE_BYTE))
+        awaits_frames = sqlite_frames_end(f, ino, unlock->owner);
     if (covers(unlock, SQLITE_OPEN_BYTE) && unlock->handle)
         locked_set_log(f->locked, locked_key_of(ino, unlock), 0);
     uint8_t mask = sqlite_lock_mask(unlock);
     uint8_t freed = locked_free_local(f->locked, ino, unlock->owner, mask);
     if (freed)
         sqlite_locks_wake(f);
-    return freed == mask && sqlite_is_transaction_lock(unlock);
+    return freed == mask && sqlite_is_transaction_lock(unlock) && !awaits_frames;
 }
 
 /* This thread may hold locks of the node, so any waiting requests continue at the next tick. */

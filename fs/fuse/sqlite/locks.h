@@ -17,7 +17,8 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
 /* @c is an encoded lock request that has begun to wait. Returns true if the caller is to submit it.
  * Otherwise this module refuses it, or submits it later. */
 bool sqlite_locks_admit(struct call *c);
-/* Frees the local locks in the range of @unlock. Returns true if they covered the whole range. */
+/* Frees the local locks in the range of @unlock. Returns true if the unlock is complete. Otherwise
+ * it must take the replicated path. */
 bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock *unlock);
 /* The last descriptor with @handle is closed. */
 void sqlite_locks_on_release(struct frontend *f, uint64_t ino, uint64_t handle);

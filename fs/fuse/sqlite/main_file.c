@@ -1,7 +1,5 @@
 #include "fs/fuse/sqlite/main_file.h"
 
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "fs/fuse/file_data.h"
@@ -15,15 +13,8 @@ static bool is_aligned(uint64_t offset)
 static size_t read_prefix(struct store_reader *reader, uint64_t ino,
                           uint8_t prefix[SQLITE_PREFIX_SIZE])
 {
-    struct found found = {0};
-    const struct iovec *first = found.u.data.pieces;
-    size_t size = 0;
-    if (file_data_read(reader, ino, 0, SQLITE_PREFIX_SIZE, &found) == 0 && found.u.data.count > 0) {
-        size = first->iov_len;
-        memcpy(prefix, first->iov_base, size);
-    }
-    free(found.memory);
-    return size;
+    int64_t size = file_data_copy(reader, ino, 0, SQLITE_PREFIX_SIZE, prefix);
+    return size < 0 ? 0 : (size_t)size;
 }
 
 bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr)

@@ -13,7 +13,7 @@ libc_fcntl = SystemCall(("fcntl", ctypes.CDLL(None)))
 
 class Vfs(ctypes.Structure):
     _fields_ = [("numbers", ctypes.c_int * 3), ("earlier_members", ctypes.c_void_p * 16),
-                ("set_system_call", ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_char_p, SystemCall))]
+                ("set_system_call", ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p))]
 
 
 class Flock(ctypes.Structure):
@@ -29,12 +29,55 @@ def fcntl_with_ofd_locks(fd, command, argument):
     return libc_fcntl(fd, command, argument)
 
 
-def use_ofd_locks():
-    """Makes SQLite lock its usual bytes as some of its ports to other languages do."""
+def replace_system_call(function, *names):
     library = ctypes.CDLL(ctypes.util.find_library("sqlite3"))
     library.sqlite3_vfs_find.restype = ctypes.POINTER(Vfs)
     vfs = library.sqlite3_vfs_find(None)
-    check(vfs.contents.set_system_call(vfs, b"fcntl", fcntl_with_ofd_locks) == 0, "SQLite keeps its fcntl")
+    for name in names:
+        check(vfs.contents.set_system_call(vfs, name.encode(), ctypes.cast(function, ctypes.c_void_p)) == 0,
+              "SQLite keeps its " + name)
+
+
+def use_ofd_locks():
+    """Makes SQLite lock its usual bytes as some of its ports to other languages do."""
+    replace_system_call(fcntl_with_ofd_locks, "fcntl")
+
+
+ORDERS = "native", "page first", "mixed"
+Transfer = ctypes.CFUNCTYPE(ctypes.c_ssize_t, ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int64, use_errno=True)
+libc_pread, libc_pwrite = (Transfer((name, ctypes.CDLL(None))) for name in ("pread", "pwrite"))
+FRAME_HEADER = 24
+
+
+class Frames:
+    """The state of use_order()."""
+    order, header, read_offset = "native", None, None
+
+
+@Transfer
+def noted_pread(fd, bytes_, size, offset):
+    Frames.read_offset = offset
+    return libc_pread(fd, bytes_, size, offset)
+
+
+@Transfer
+def reordered_pwrite(fd, bytes_, size, offset):
+    """No page follows a header with a new checksum, which SQLite writes after it has read that frame."""
+    header, is_new, Frames.header, Frames.read_offset = Frames.header, offset != Frames.read_offset, None, None
+    swaps = Frames.order == "page first" or (Frames.order == "mixed" and offset % 7 < 3)
+    if size == FRAME_HEADER and swaps and is_new and not header:
+        Frames.header = fd, ctypes.string_at(bytes_, size), size, offset
+        return size
+    written = libc_pwrite(fd, bytes_, size, offset)
+    return -1 if written >= 0 and header and libc_pwrite(*header) < 0 else written
+
+
+def use_order(order):
+    """Makes SQLite write the page of all frames, or of some, before their header. From 3.55 on, it does so itself."""
+    Frames.order = order
+    if order != "native" and sqlite3.sqlite_version_info < (3, 55):
+        replace_system_call(noted_pread, "pread", "pread64")
+        replace_system_call(reordered_pwrite, "pwrite", "pwrite64")
 
 
 def execute(key, path, statements):

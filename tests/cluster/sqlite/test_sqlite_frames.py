@@ -1,14 +1,16 @@
 """The frames of an SQLite transaction are sent together."""
-import errno, os, signal, struct
-from fcntl import F_UNLCK, F_WRLCK
+import contextlib, errno, json, mmap, os, signal, sqlite3, struct
+from fcntl import F_RDLCK, F_SETLK, F_UNLCK, F_WRLCK
 
 import outages, trees
+from file_changes import range_command
 from harness import PAXFS, check, run, skip, test, wait_until
 from kernels import kernel
 from services import Services
+from sqlite_programs import FRAME_HEADER, IMPORT, ORDERS, Program, use_order
 from sqlite_users import WRITE_BYTE, User, connect, slots
 
-PAGE, HEADER, FRAME_HEADER = 4096, 32, 24
+PAGE, HEADER = 4096, 32
 FRAME = FRAME_HEADER + PAGE
 
 
@@ -26,31 +28,82 @@ def a_commit_takes_one_slot_for_each_mib(c):
             PRAGMA cache_size = 1000; -- reads would add slots for the atime
             CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 600)
             SELECT randomblob(3000) AS body FROM n""")
-        for pages, limit in (600, 3), (1, 1):
-            wait_until(lambda: slots(c, 2, db.execute, "UPDATE t SET body = randomblob(3000) WHERE rowid <= ?",
-                                     (pages,)) <= limit, 20, "%d pages take at most %d slots" % (pages, limit))
+        for order in ORDERS:
+            use_order(order)
+            for pages, limit in (600, 3), (1, 1):
+                wait_until(lambda: slots(c, 2, db.execute, "UPDATE t SET body = randomblob(3000) WHERE rowid <= ?",
+                                         (pages,)) <= limit, 20, "%d pages take at most %d slots, %s" % (pages, limit, order))
+        use_order("native")
         db.executescript("DROP TABLE t; VACUUM") # shortens the last checkpoint
+
+
+@test()
+def commits_survive_a_kill_in_every_order_of_writes(c):
+    with Services() as services:
+        for order in ORDERS:
+            service, orders = services.new(), []
+            writer = Program(service, c.mnt(2, order)).create("wal")
+            writer.process.call(use_order, order)
+            writer.run("PRAGMA synchronous = NORMAL")
+            writer.order(orders, 20)
+            service.end()
+            Program(services.new(), c.mnt(3, order)).await_database("wal").check_orders(orders)
+
+
+BETTER_SQLITE3 = """const db = new (require("better-sqlite3"))(process.argv[1]);
+db.pragma("journal_mode = WAL");
+db.exec("CREATE TABLE orders (id INTEGER PRIMARY KEY)");
+for (let id = 0; id < 200; id++) db.prepare("INSERT INTO orders VALUES (?)").run(id);
+console.log(JSON.stringify(db.pragma("synchronous")));
+process.kill(process.pid, "SIGKILL");"""
+
+
+@test()
+def better_sqlite3_keeps_its_commits_when_it_is_killed(c):
+    if "PAXFS_NEWEST_SQLITE" not in os.environ:
+        skip("runs in the suite newest-sqlite")
+    result = run("node", "-e", BETTER_SQLITE3, c.mnt(2, "db"), cwd=os.environ["PAXFS_NEWEST_SQLITE"], expect=-signal.SIGKILL)
+    check(json.loads(result.output) == [{"synchronous": 1}], "its commits are synced, so they prove nothing: " + result.output)
+    with Services() as services:
+        Program(services.new(), c.mnt(3, "db")).await_database("wal").check_orders([(n,) for n in range(200)])
+
+
+mappings = []
+
+
+def store_index(fd, frames):
+    """Stores both copies of the index's header. Closing the mapping would close a duplicate of @fd, and free the locks."""
+    os.ftruncate(fd, PAGE)
+    mappings.append(mmap.mmap(fd, PAGE))
+    mappings[-1][:96] = 2 * struct.pack("=14xHI28x", PAGE, frames)
 
 
 class Writer(User):
     """Holds the write lock, and knows the contents that db-wal should have."""
 
-    def __init__(self, c, services, directory=""):
+    def __init__(self, c, services, directory="", is_page_first=False):
         super().__init__(c, 2, services, directory=directory)
-        self.name, self.written = os.path.join(directory, "db-wal"), bytearray()
+        self.name, self.written, self.is_page_first = os.path.join(directory, "db-wal"), bytearray(), is_page_first
         self.lock(F_WRLCK, WRITE_BYTE)
         self.write(bytes(HEADER), 0)
 
     def write(self, data, offset):
         self.process.call(os.pwrite, self.wal, data, offset)
+        self.written += bytes(max(0, offset - len(self.written)))
         self.written[offset:offset + len(data)] = data
 
     def write_header(self, offset, is_commit=False):
         self.write(struct.pack(">II", 1, is_commit) + os.urandom(16), offset)
 
     def append(self, is_commit=False):
-        self.write_header(len(self.written), is_commit)
-        self.write(os.urandom(PAGE), len(self.written))
+        offset = len(self.written)
+        writes = [lambda: self.write_header(offset, is_commit), lambda: self.write(os.urandom(PAGE), offset + FRAME_HEADER)]
+        for write in reversed(writes) if self.is_page_first else writes:
+            write()
+
+    def commit_in_index(self):
+        """Like SQLite after frames whose commit the mount has not recognized."""
+        self.process.call(store_index, self.fd, (len(self.written) - HEADER) // FRAME)
 
     def is_sent(self):
         return trees.read(self.c.mnt(3, self.name)) == self.written
@@ -64,44 +117,95 @@ class Writer(User):
         self.lock(F_WRLCK, WRITE_BYTE)
 
 
+def check_other_calls(c, w):
+    calls = {"read": lambda: w.process.call(os.pread, w.wal, 1, len(w.written) - 1),
+             "a read of another process": lambda: check(trees.read(c.mnt(2, w.name)) == w.written, "it lacks frames"),
+             "lseek": lambda: check(w.process.call(os.lseek, w.wal, 0, os.SEEK_END) == len(w.written), "a wrong size"),
+             "fsync": lambda: w.process.call(os.fsync, w.wal),
+             "ftruncate": lambda: w.process.call(os.ftruncate, w.wal, len(w.written)),
+             "an overwrite of a sent page": lambda: w.write(os.urandom(PAGE), HEADER + FRAME_HEADER),
+             "a rollback to a savepoint": lambda: w.write_header(len(w.written) - 2 * FRAME),
+             "a commit": lambda: w.append(True),
+             "a commit that overwrites a collected frame": lambda: (w.write(os.urandom(PAGE), len(w.written) - PAGE),
+                                                                    w.write_header(len(w.written) - FRAME, True)),
+             "a new checksum": lambda: (w.append(True), w.write_header(HEADER)),
+             "a frame after the commit": lambda: (w.append(True), w.append()),
+             "an unknown write": lambda: (w.write(bytes(FRAME), len(w.written)), w.append()),
+             "an unlock": lambda: w.lock(F_UNLCK, WRITE_BYTE)}
+    for name, call in calls.items():
+        w.collect()
+        call()
+        check(w.is_sent(), "data is missing after " + name)
+        check(trees.read(c.mnt(2, w.name)) == w.written, "the page cache has old data after " + name)
+        w.begin_again()
+    w.collect()
+    w.process.call(os.close, w.process.call(os.dup, w.fd)) # frees the locks without SQLite's knowledge
+    check(w.is_sent(), "data is missing after a close")
+    w.append(True)
+    check(w.is_sent(), "a commit frame follows a hole")
+
+
 @test()
 def other_calls_send_the_collected_frames_first(c):
     prepare(c)
     with Services() as services:
-        w = Writer(c, services)
-        calls = {"read": lambda: w.process.call(os.pread, w.wal, 1, len(w.written) - 1),
-                 "lseek": lambda: check(w.process.call(os.lseek, w.wal, 0, os.SEEK_END) == len(w.written), "a wrong size"),
-                 "fsync": lambda: w.process.call(os.fsync, w.wal),
-                 "ftruncate": lambda: w.process.call(os.ftruncate, w.wal, len(w.written)),
-                 "an overwrite": lambda: w.write(os.urandom(PAGE), len(w.written) - PAGE),
-                 "a rollback to a savepoint": lambda: w.write_header(len(w.written) - FRAME),
-                 "a commit": lambda: w.append(True),
-                 "a new checksum": lambda: (w.append(True), w.write_header(HEADER)),
-                 "a frame after the commit": lambda: (w.append(True), w.append()),
-                 "an unknown write": lambda: (w.write(bytes(FRAME), len(w.written)), w.append())}
-        for name, call in calls.items():
-            w.collect()
-            call()
-            check(w.is_sent(), "data is missing after " + name)
-            check(trees.read(c.mnt(2, w.name)) == w.written, "the page cache has old data after " + name)
-            w.begin_again()
-        w.collect()
-        w.process.call(os.close, w.process.call(os.dup, w.fd)) # frees the locks without SQLite's knowledge
-        w.append(True)
-        check(w.is_sent(), "a commit frame follows a hole")
+        for directory, is_page_first in ("old", False), ("new", True):
+            os.mkdir(c.mnt(2, directory))
+            check_other_calls(c, Writer(c, services, directory, is_page_first))
 
 
 @test()
-def the_frames_of_a_rollback_or_a_killed_writer_are_discarded(c):
+def a_page_without_its_header_changes_no_other_byte(c):
+    outages.need_takeover()
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services, is_page_first=True)
+        for is_commit in False, False, True:
+            w.append(is_commit)
+        for between in lambda: None, lambda: outages.restart(c, 2, signal.SIGKILL):
+            w.begin_again()
+            for frame in 1, 2:
+                w.write(os.urandom(PAGE), HEADER + frame * FRAME + FRAME_HEADER)
+            check(not w.is_sent(), "the pages were not collected")
+            between()
+            w.lock(F_UNLCK, WRITE_BYTE)
+            check(w.is_sent(), "a page is missing, or a header has changed")
+
+
+@test()
+def the_frames_of_a_killed_writer_precede_the_end_of_each_of_its_locks(c):
     prepare(c)
     with Services() as services:
         w = Writer(c, services)
-        for end in w.begin_again, w.process.end:
-            w.collect()
-            end()
-            del w.written[HEADER:]
-            check(w.is_sent() and trees.read(c.mnt(2, w.name)) == w.written, "the frames are in the file")
+        main = w.process.call(os.open, c.mnt(2, "db"), os.O_RDWR | os.O_CREAT)
+        w.process.call(range_command, main, F_SETLK, F_RDLCK, 0x40000002, 510)
+        w.collect()
+        w.process.call(os.close, main)
+        check(w.is_sent(), "a successor that locks only the main file would miss frames")
+        w.collect()
+        w.process.end()
+        check(w.is_sent() and trees.read(c.mnt(2, w.name)) == w.written, "the frames of a killed writer are lost")
         Writer(c, services).collect()
+
+
+@test()
+def an_unlock_waits_for_a_majority_to_have_the_frames_also_across_a_crash(c):
+    outages.need_takeover()
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services)
+        w.collect()
+        with outages.cut(c, 2):
+            w.process.begin(range_command, w.fd, F_SETLK, F_UNLCK, WRITE_BYTE, 1)
+            await_call(c, w.process)
+            outages.signal_and_await(c, 2, signal.SIGKILL, "resumed")
+            await_call(c, w.process)
+            check(not w.process.has_returned(), "the unlock has returned without a majority")
+        w.process.result()
+        c.kill(2)
+        check(w.is_sent(), "the frames are lost with their host")
+        w.process.end()
+        c.start(2)
 
 
 def check_successor(c, event):
@@ -124,13 +228,24 @@ def check_successor(c, event):
 
 def await_call(c, process):
     """The close of a killed process may wait only until the daemon's next tick."""
-    wait_until(lambda: process.has_exited() or str(process.pid) in outages.paxfs(c, 2, "ps").output, 20,
+    wait_until(lambda: process.has_exited() or process.has_returned() or str(process.pid) in outages.paxfs(c, 2, "ps").output, 20,
                "the call has reached the daemon")
 
 
 @test()
 def a_kill_sends_no_frames_after_a_broken_lock(c):
     check_successor(c, lambda w, _: (w.process.kill(), await_call(c, w.process)))
+
+
+@test()
+def an_unlock_sends_no_frames_after_a_broken_lock(c):
+    check_successor(c, lambda w, _: (w.process.begin(range_command, w.fd, F_SETLK, F_UNLCK, WRITE_BYTE, 1),
+                                     await_call(c, w.process)))
+
+
+@test()
+def a_read_sends_no_frames_after_a_broken_lock(c):
+    check_successor(c, lambda w, other: (other.begin(trees.read, c.mnt(2, w.name)), await_call(c, other)))
 
 
 @test()
@@ -163,6 +278,54 @@ def refused_frames_fail_their_transaction_and_no_other(c):
         del w.written[HEADER:]
         w.append(True)
         check(w.is_sent(), "the next commit is missing")
+
+
+def check_refused_rest(c):
+    os.mkdir(c.mnt(2, "d"))
+    run(PAXFS, "quota", "set", c.mnt(2, "d"), "--bytes", "100K")
+    with Services() as services:
+        w = Writer(c, services, "d")
+        w.append(True)
+        w.commit_in_index()
+        for is_committed in False, True:
+            w.begin_again()
+            del w.written[HEADER + FRAME:]
+            for _ in range(50):
+                w.append()
+            if is_committed:
+                w.commit_in_index()
+            w.lock(F_UNLCK, WRITE_BYTE)
+            check(len(trees.read(c.mnt(3, w.name))) == HEADER + FRAME, "the quota has not refused the frames")
+            check(bool(w.errno(F_WRLCK, WRITE_BYTE)) == is_committed,
+                  "the index has frames that are not in the file" if is_committed else "a rollback has lost the database")
+        Writer(c, services, "d").append(True)
+
+
+@test()
+def refused_frames_cost_the_database_only_if_the_index_has_their_commit(c):
+    prepare(c)
+    check_refused_rest(c)
+
+
+@test()
+def refused_frames_cost_the_database_likewise_with_write_behind(c):
+    prepare(c)
+    outages.paxfs(c, 1, "ahead", "on")
+    check_refused_rest(c)
+
+
+@test()
+def a_rollback_succeeds_in_a_full_quota(c):
+    os.mkdir(c.mnt(2, "d"))
+    with Services() as services:
+        program, orders = Program(services.new(), c.mnt(2, "d/db")).create("wal"), []
+        run(PAXFS, "quota", "set", c.mnt(2, "d"), "--bytes", "120K")
+        for order in ORDERS:
+            program.process.call(use_order, order)
+            with contextlib.suppress(sqlite3.OperationalError): # without the collection, the import fails
+                program.run("BEGIN", *IMPORT, "ROLLBACK")
+            program.order(orders, 1)
+        program.check_orders(orders)
 
 
 @test()

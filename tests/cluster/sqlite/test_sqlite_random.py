@@ -1,8 +1,8 @@
 """SQLite in WAL mode under random faults: no confirmed commit is lost, no query is stale, and the database stays intact.
 
 One host at a time runs a service, or all hosts take turns. They use fcntl locks, OFD locks or locking_mode=EXCLUSIVE.
-Each commit takes the next number and stores a random token, which the process records outside the mount once the commit
-has returned.
+Each transaction draws the order in which it writes frames. Each commit takes the next number and stores a random
+token, which the process records outside the mount once the commit has returned.
 PAXFS_SEED repeats the random choices, but not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each
 kind occurs once."""
 import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
@@ -11,7 +11,7 @@ import early_changes, light_member, outages, seeds
 from full_disks import fill_with_reserve
 from harness import PAXFS, check, note, run, test, wait_until
 from services import Exited, Services
-from sqlite_programs import use_ofd_locks
+from sqlite_programs import ORDERS, use_ofd_locks, use_order
 
 ROWS, PROCESSES, COMMITS_MAX = 300, 3, 1 << 18
 LOCKINGS = "fcntl", "ofd", "exclusive"
@@ -70,6 +70,7 @@ class Client:
 
     def begin(self, synchronous, cache_pages, counts):
         """With a small cache, frames are written early, read again and overwritten."""
+        use_order(self.random.choice(ORDERS))
         self.db.executescript("PRAGMA synchronous = %s; PRAGMA cache_size = %d; PRAGMA wal_autocheckpoint = 0;"
                               "BEGIN IMMEDIATE" % (synchronous, cache_pages))
         for count in counts:
