@@ -45,11 +45,11 @@ enum {
     RESTART_NOT_WORKING = 2, /* restarted, but the host does not work yet, or the mount was lost */
 };
 
-/* paxfs backup --strict */
+/* paxfs backup FILE */
 enum {
     BACKUP_CURRENT = 0, /* the backup is current */
     BACKUP_FAILED = 1,  /* no backup was written */
-    BACKUP_BEHIND = 2,  /* the backup may lack recent changes */
+    BACKUP_BEHIND = 2,  /* no majority confirmed the backup, so it replaced no file */
 };
 
 /* paxfs backup run, paxfs backup prune */

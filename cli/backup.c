@@ -1,27 +1,20 @@
 /* cli/backup.c: `paxfs backup`: writes a backup to a file or to stdout. */
 #include "cli/common/commands.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
-#include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "backup/read/chain_guard.h"
 #include "base/text/arguments.h"
-#include "base/disk.h"
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/text/units.h"
 #include "cli/backup/backup_files.h"
 #include "cli/backup/backup_stream.h"
 #include "cli/backup/backup_verify.h"
+#include "cli/backup/destination.h"
+#include "cli/backup/outside.h"
 #include "cli/backup/verbs.h"
 #include "cli/common/locate.h"
 #include "cli/common/snapshot_pair.h"
@@ -39,11 +32,13 @@ static const char usage[] =
     "       paxfs backup run DIR [--full] [--record-crash]\n"
     "       paxfs backup list DIR | forget DIR [--host NAME] | record SNAPSHOT\n"
     "       paxfs backup prune DIR [--keep RULES] [--lost] [--dry-run]\n"
-    "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
-    "atomically when the backup is complete. If it is named like a subcommand, write ./FILE.\n"
+    "Write a consistent online backup to FILE, or to stdout (-). FILE must be outside the\n"
+    "filesystem, and appears when the backup is complete. It replaces only an empty file, or an\n"
+    "earlier backup that was made without --snapshot. If it is named like a subcommand, write\n"
+    "./FILE. Without a majority, the command replaces nothing, and exits with 2.\n"
     "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
     "  --since OLDER    write only its difference from the snapshot OLDER\n"
-    "  --strict         exit with 2 if no majority confirmed that the backup is current\n"
+    "  --strict         has no effect\n"
     "ls lists the directory or file PATH in a backup; the default is the root, /. extract copies\n"
     "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
     "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
@@ -68,7 +63,7 @@ static int tell_of_snapshot(FILE *out, const struct backup_source *from,
     return BACKUP_BEHIND;
 }
 
-/* Returns the exit code of --strict. */
+/* Returns the exit code. */
 static int tell(FILE *out, const struct backup_source *from, const struct admin_response *response,
                 const char *where)
 {
@@ -94,115 +89,31 @@ static int to_stdout(const struct backup_source *from)
         complain("backup: stdout is a terminal; name a file, or use a pipe: paxfs backup - | ...");
         return EXIT_FAILED;
     }
-    if (backup_stream(from, STDOUT_FILENO, "stdout", &response) < 0)
+    if (outside_check(STDOUT_FILENO, "", "stdout", from->state_dir) < 0 ||
+        backup_stream(from, STDOUT_FILENO, "stdout", &response) < 0)
         return EXIT_FAILED;
     int code = tell(stderr, from, &response, "backup");
     admin_response_deinit(&response);
     return code;
 }
 
-/* ---- into a file ---- */
-
-static int finish_file(int fd, const char *file_new, const char *file)
-{
-    char path[PATH_MAX];
-    if (fsync(fd) < 0 || rename(file_new, file) < 0)
-        return -errno;
-    snprintf(path, sizeof path, "%s", file);
-    return disk_sync_dir(dirname(path));
-}
-
-/* The lock distinguishes the file of a running backup from that of an interrupted one. */
-static int create_file(const char *file_new)
-{
-    if (disk_is_locked(file_new)) {
-        complain("backup: another backup is writing %s; wait for it to end, or use another name",
-                 file_new);
-        return -1;
-    }
-    (void)unlink(file_new);
-    int fd = open(file_new, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0)
-        complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
-    else
-        (void)flock(fd, LOCK_EX); /* not every filesystem has locks */
-    return fd;
-}
-
-/* Without locks, or if two backups start at the same moment, the name can pass to another one. */
-static bool is_own_file(int fd, const char *file_new)
-{
-    struct stat own, named;
-    return fstat(fd, &own) == 0 && lstat(file_new, &named) == 0 && own.st_dev == named.st_dev &&
-           own.st_ino == named.st_ino;
-}
-
-/* The check comes last, because only the header of the new backup @fd identifies its base. */
-static bool may_replace(int fd, const char *file)
-{
-    struct tree_identity found;
-    int rc = chain_may_need(fd, file, &found);
-    if (rc < 0)
-        complain("backup: cannot check whether the new backup needs %s: %s; use another name", file,
-                 strerror(-rc));
-    else if (rc > 0)
-        complain(
-            "backup: %s is the backup of snapshot '%s', which may be needed to restore the new "
-            "one; use another name, or first delete the file if it is from an older chain",
-            file, found.name);
-    return rc == 0;
-}
-
-/* An existing FILE.new is normally the remains of an interrupted backup, and is deleted. If it is
- * complete, though, it may be a base of the new backup, which then takes a longer name. */
-static bool choose_new_name(const struct backup_source *from, const char *file,
-                            char file_new[PATH_MAX])
-{
-    int size = snprintf(file_new, PATH_MAX, "%s.new", file);
-    while (size < PATH_MAX && from->since && !disk_is_locked(file_new) &&
-           chain_is_complete_at(file_new))
-        size += snprintf(file_new + size, (size_t)(PATH_MAX - size), ".new");
-    return size < PATH_MAX;
-}
-
 static int to_file(const struct backup_source *from, const char *file)
 {
-    char file_new[PATH_MAX];
+    struct destination d;
     struct admin_response response;
-    struct stat s;
-    if (lstat(file, &s) == 0 && !S_ISREG(s.st_mode)) {
-        complain("backup: %s exists and is not a regular file; use another name, or - for stdout",
-                 file);
-        return EXIT_FAILED;
-    }
-    if (!choose_new_name(from, file, file_new)) {
-        complain("backup: the file name is too long; use a shorter name");
-        return EXIT_FAILED;
-    }
-    int fd = create_file(file_new);
-    if (fd < 0)
-        return EXIT_FAILED;
-    int code = BACKUP_FAILED, rc = backup_stream(from, fd, file_new, &response);
-    if (rc == 0 && !is_own_file(fd, file_new)) {
-        complain("backup: %s was removed or replaced during the backup; make sure that no other "
-                 "backup uses this name, then try again",
-                 file_new);
-        admin_response_deinit(&response);
-    } else if (rc == 0 && from->since && !may_replace(fd, file)) {
-        rc = -EEXIST;
-        admin_response_deinit(&response);
-    } else if (rc == 0) {
-        rc = finish_file(fd, file_new, file);
-        if (rc < 0)
-            complain("backup: cannot write %s: %s; free some space, or choose another place", file,
-                     strerror(-rc));
-        else
+    int code = BACKUP_FAILED;
+    if (destination_open(&d, from, file) < 0)
+        return code;
+    if (backup_stream(from, d.fd, file, &response) == 0) {
+        bool is_behind = admin_get_bool(&response.result, "behind", false);
+        int rc = destination_commit(&d, is_behind);
+        if (rc == 0)
             code = tell(stdout, from, &response, file);
+        else if (rc > 0)
+            code = BACKUP_BEHIND;
         admin_response_deinit(&response);
     }
-    if (rc < 0 && is_own_file(fd, file_new))
-        (void)unlink(file_new);
-    close(fd);
+    destination_close(&d);
     return code;
 }
 
@@ -298,5 +209,5 @@ int command_backup(int argc, char **argv)
         locate_state_dir(given, from.state_dir) >= 0)
         code = strcmp(file, "-") == 0 ? to_stdout(&from) : to_file(&from, file);
     buffer_deinit(&from.params);
-    return code == BACKUP_BEHIND && !is_strict ? EXIT_FINE : code;
+    return code;
 }

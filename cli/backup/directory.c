@@ -18,6 +18,7 @@
 #include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "cli/backup/full_disk.h"
+#include "cli/backup/outside.h"
 #include "cli/common/asking.h"
 #include "cli/common/locate.h"
 #include "cli/common/own_state.h"
@@ -258,14 +259,9 @@ int backup_dir_check_cluster(struct backup_dir *d)
 
 static int check_disk(const struct backup_dir *d)
 {
-    struct mountinfo mount;
     struct stat here, state;
-    if (locate_current(&mount) && strcmp(mount.source, d->state_dir) == 0) {
-        complain("backup: %s is inside the filesystem that it would back up; use a directory on "
-                 "another disk",
-                 d->path);
+    if (outside_check(AT_FDCWD, "", d->path, d->state_dir) < 0)
         return -1;
-    }
     if (stat(".", &here) == 0 && stat(d->state_dir, &state) == 0 && here.st_dev == state.st_dev)
         complain("backup: warning: %s is on the same disk as %s, so backups take space from the "
                  "cluster and are lost with that disk; is the backup disk mounted?",

@@ -1,6 +1,7 @@
 #include "cli/backup/run.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,6 +19,7 @@
 #include "cli/backup/backup_stream.h"
 #include "cli/backup/full_disk.h"
 #include "cli/backup/known_losses.h"
+#include "cli/backup/outside.h"
 #include "cli/backup/verify.h"
 #include "cli/common/progress.h"
 #include "cli/common/snapshot_pair.h"
@@ -262,6 +264,9 @@ static int add_backup(struct run *r)
 static int perform(struct run *r, bool is_full)
 {
     struct catalog *c = r->catalog;
+    r->cause = "the directory is inside the filesystem";
+    if (outside_check(AT_FDCWD, "", r->dir->path, r->dir->state_dir) < 0)
+        return BACKUP_RUN_FAILED;
     r->cause = "the files and snapshots of earlier runs could not be removed";
     if (clean_up(r) < 0)
         return BACKUP_RUN_FAILED;

@@ -88,9 +88,10 @@ int snapshot_diff(int argc, char **argv)
     int rc = snapshot_pair_pack(&params, argv[optind], argv[optind + 1]);
     if (rc == 0)
         rc = differences_receive(o.state_dir, "snapshot_diff", &params, &d.received);
-    if (rc == 1)
-        complain("snapshot diff: warning: no majority confirmed that this host is up to date, so "
-                 "recent changes may be missing; see %s",
+    bool is_behind = rc == 1;
+    if (is_behind)
+        complain("snapshot diff: no majority confirmed that this host is up to date, so recent "
+                 "changes may be missing from the list; see %s",
                  COMMAND("status"));
     if (rc >= 0)
         rc = parse(&d);
@@ -99,5 +100,5 @@ int snapshot_diff(int argc, char **argv)
     buffer_deinit(&params);
     buffer_deinit(&d.received);
     free(d.list);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    return rc < 0 || is_behind ? EXIT_FAILED : EXIT_FINE;
 }

@@ -217,7 +217,7 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
 def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
     data, path, pid = create(c, "file", CHUNK), os.path.join(c.dir, "backup"), c.pid(1)
     paxfs(c, 1, "backup", path)
-    trees.write(path, b"previous")
+    previous = trees.read(path)
     # The thread ends before pthread_create() returns.
     tracer = subprocess.Popen(["strace", "-p", str(pid), "-etrace=/^clone", "-einject=/^clone:delay_exit=200000"])
     try:
@@ -227,7 +227,7 @@ def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
     finally:
         tracer.terminate()
         tracer.wait()
-    check(trees.read(path) == b"previous", "the failed backup has replaced the file")
+    check(trees.read(path) == previous, "the failed backup has replaced the file")
 
 
 @test(up=False)

@@ -1,5 +1,5 @@
 """Backups of a cluster at work, restored into another one; what is left of a lost one, recovered."""
-import os, shutil, stat, subprocess
+import glob, os, shutil, stat, subprocess
 
 from backups import Restored, backup, check_same_tree, fill_tree, tree_of
 from files import MIB
@@ -108,7 +108,7 @@ def only_one_backup_is_made_at_a_time_and_a_daemon_stops_in_the_midst_of_one(c):
         slow.stdout.read(1000) # it has begun, and goes no further than the pipes hold
         result = backup(c, 2, path, expect=1)
         check("another backup is in progress" in result.output, "a second one: %s" % result)
-        check(not os.path.exists(path) and not os.path.exists(path + ".new"), "something is left")
+        check(not glob.glob(path + "*"), "something is left")
         backup(c, 3, path) # another host's daemon has none
         result = run(PAXFS, "stop", "--state", c.state(2), timeout=30)
         check(result.seconds < 10, "it took %.1f s to stop" % result.seconds)
@@ -147,7 +147,7 @@ def without_a_majority_a_backup_is_of_what_this_host_has_and_says_so(c):
     run(PAXFS, "backup", path, "--strict", "--state", c.state(1))
     c.kill(2)
     c.kill(3)
-    result = backup(c, 1, path)
+    result = backup(c, 1, path, expect=2)
     check("no majority" in result.output, "it does not say so: %s" % result)
     check(result.seconds < 20, "it took %.1f s" % result.seconds)
     os.unlink(path)

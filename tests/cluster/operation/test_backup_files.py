@@ -88,6 +88,7 @@ def a_subcommand_without_its_operand_overwrites_no_file(c):
         for words in (name, *state), (*state, name), (name, "--strict", *state), (*state, "--", name):
             check("paxfs backup" in run(PAXFS, "backup", *words, cwd=directory, expect=1).output, "no help is offered")
             check(os.path.getsize(f.name) == len("a script"), "paxfs backup %s wrote a file" % " ".join(words))
+    os.unlink(os.path.join(directory, "verify"))
     for name in "./verify", "nightly":
         run(PAXFS, "backup", name, *state, cwd=directory)
         run(PAXFS, "backup", "verify", name, cwd=directory)

@@ -1,11 +1,11 @@
 """`paxfs snapshot diff`, and backups of snapshots: full, incremental, listed, extracted and restored."""
-import contextlib, fcntl, json, os, signal, socket, struct, subprocess
+import contextlib, fcntl, glob, json, os, signal, socket, struct, subprocess
 
 from backups import Restored, attributes_of, back_up, backup, check_says, fill_every_kind, shell, tree_of
 from files import KIB, MIB
 from full_disks import small, write_until_full
 from harness import PAXFS, check, run, test, wait_end, wait_until
-from snapshots import snapshot, snapshot_names
+from snapshots import paused, snapshot, snapshot_names
 from watch_command import memory_part
 
 
@@ -184,122 +184,24 @@ def without_a_majority_a_snapshot_backup_is_written_with_a_warning(c):
     check_says(run(PAXFS, "backup", path, "--snapshot", "last", "--strict", "--state", c.state(1), expect=2),
                "no majority confirmed")
     check_says(run(PAXFS, "backup", "ls", path), " /file\n")
-    check_says(snapshot(c, 1, "diff", "last"), "no majority confirmed")
+    check_says(snapshot(c, 1, "diff", "last", expect=1), "no majority confirmed")
 
 
 @test(nodes=1)
-def a_backup_does_not_take_over_the_file_of_one_that_is_running(c):
-    """Otherwise the first one to finish would rename the other one's incomplete file into place."""
+def a_backup_whose_file_was_removed_does_not_publish_that_of_another_one(c):
+    """Without locks, the second backup takes the file of the first for that of an interrupted one."""
     shell(c.mnt(1), "echo 1 >file")
-    snapshot(c, 1, "create", "mon")
-    path = back_up(c, 1, "mon")
-    with open(path + ".new", "w") as running:
-        fcntl.flock(running, fcntl.LOCK_EX)
-        check_says(back_up(c, 1, "mon", expect=1), "another backup is writing " + path + ".new")
-        check(os.fstat(running.fileno()).st_nlink == 1, "the file of the running backup was removed")
-    check_says(run(PAXFS, "backup", "ls", back_up(c, 1, "mon")), " /file\n")
-    check(not os.path.exists(path + ".new"), "the file of the interrupted backup remains")
-
-    os.kill(c.pid(1), signal.SIGSTOP) # the backup creates its file, and then waits
-    try:
-        child = subprocess.Popen([PAXFS, "backup", path, "--snapshot", "mon", "--state", c.state(1)],
-                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        wait_until(lambda: os.path.exists(path + ".new"), 60, "the file of the backup")
-        os.unlink(path + ".new")
-        open(path + ".new", "w").close()
-    finally:
-        os.kill(c.pid(1), signal.SIGCONT)
-    output = child.communicate(timeout=60)[0].decode()
-    check(child.returncode == 1 and "was removed or replaced" in output, output)
+    path = os.path.join(os.path.dirname(c.dir), "single.pax")
+    command = [PAXFS, "backup", path, "--state", c.state(1)]
+    with paused(command, "fsync", 1) as first:
+        os.unlink(*glob.glob(path + "*.new"))
+        with paused(command, "flock", 1) as second:
+            os.killpg(first.pid, signal.SIGCONT)
+            wait_end(first, 60)
+            check(not os.path.exists(path), "the incomplete file has taken the name")
+    check(first.returncode == 1 and "was removed during the backup" in first.output, first.output)
+    check(second.returncode == 0, second.output)
     check_says(run(PAXFS, "backup", "ls", path), " /file\n")
-
-
-@test(nodes=1)
-def a_backup_replaces_any_file_except_those_of_its_own_chain(c):
-    scratch = os.path.join(os.path.dirname(c.dir), "backups")
-    os.mkdir(scratch)
-
-    def write(file, name=None, since=None, **options):
-        return run(PAXFS, "backup", file, *(["--snapshot", name] if name else []),
-                   *(["--since", since] if since else []), "--state", c.state(1), cwd=scratch, **options)
-
-    def check_chain(name, *files):
-        check_says(run(PAXFS, "backup", "ls", *files, cwd=scratch), " /%s\n" % name)
-
-    def create(*names):
-        for name in names:
-            shell(c.mnt(1), "touch " + name)
-            snapshot(c, 1, "create", name)
-
-    create("mon", "tue", "wed", "thu")
-    write("1", "mon")
-    write("2", "tue", "mon")
-    write("3", "wed", "tue")
-    snapshot(c, 1, "delete", "mon", "tue")
-    shell(scratch, "ln -s 1 link; head -c 300 1 >interrupted.new; mkfifo fifo") # none can stand in for 1
-    for file, name in ("1", "mon"), ("2", "tue"), ("3", "wed"):
-        check_says(write(file, "thu", "wed", expect=1), "%s is the backup of snapshot '%s'" % (file, name))
-        check(not os.path.exists("%s/%s.new" % (scratch, file)), "the refused backup left a file")
-    for _ in range(2):
-        write("4", "thu", "wed")
-    check_chain("thu", "1", "2", "3", "4")
-
-    snapshot(c, 1, "delete", "wed", "thu")
-    create("mon", "tue", "wed") # the next week reuses all names
-    write("1", "mon")
-    write("2", "tue", "mon")
-    check_says(write("1", "wed", "tue", expect=1), "1 is the backup of snapshot 'mon'")
-    write(scratch + "/3", "wed", "tue")
-    check_chain("wed", "1", "2", "3")
-
-    shell(scratch, "mkdir elsewhere; mv 2 elsewhere")
-    check_says(write("1", "wed", "tue", expect=1), "1 is the backup of snapshot 'mon'")
-    for name in "first", "second": # a backup of the whole store needs no other file
-        shell(c.mnt(1), "touch " + name)
-        write("1")
-        check_chain(name, "1")
-
-
-@test(nodes=1)
-def only_a_complete_copy_stands_in_for_a_file_of_the_chain(c):
-    scratch = os.path.join(os.path.dirname(c.dir), "backups")
-    os.mkdir(scratch)
-
-    def write(file, name, since=None, **options):
-        return run(PAXFS, "backup", file, "--snapshot", name, *(["--since", since] if since else []),
-                   "--state", c.state(1), cwd=scratch, **options)
-
-    def read(file):
-        with open(os.path.join(scratch, file), "rb") as f:
-            return f.read()
-
-    def write_copy(contents):
-        with open(scratch + "/copy", "wb") as f:
-            f.write(contents)
-
-    for name in "mon", "tue", "wed":
-        with open(c.mnt(1, name), "wb") as f:
-            f.write(b"\1" * (3 * MIB // 2)) # a block of data ends with the same byte as the last block
-        snapshot(c, 1, "create", name)
-    write("1", "mon")
-    write("2", "tue", "mon")
-    header = 269
-    for file in "1", "2":
-        good = read(file)
-        frame = good.index(b"\xf0fr\xd7", MIB)
-        for copy in (good[:header], good[:100 * KIB], good[:frame], good[:-1], good + b"x",
-                     good[:MIB] + bytes(4096) + good[MIB + 4096:]):
-            write_copy(copy)
-            check_says(write(file, "wed", "tue", expect=1), file + " is the backup of snapshot")
-            check(read(file) == good, "the file was replaced")
-    write_copy(good)
-    shell(scratch, "head -c 100K 2 >a-part; cp a-part z-part")
-    write("2", "wed", "tue")
-    check_says(run(PAXFS, "backup", "ls", "1", "copy", "2", cwd=scratch), " /wed\n")
-
-    shell(scratch, "mv 1 3.new") # the name under which the next backup would be written
-    write("3", "tue", "mon")
-    check_says(run(PAXFS, "backup", "ls", "3.new", "3", cwd=scratch), " /tue\n")
 
 
 @test(nodes=1)

@@ -202,7 +202,7 @@ def a_backup_without_a_majority_warns_that_changes_of_its_own_host_may_be_missin
     c.allow_disk_stalls().up()
     k, path = c.follower(), os.path.join(c.dir, "backup")
     count = buffer_files(c, k, "d")
-    printed = backup(c, k, path).output
+    printed = backup(c, k, path, expect=2).output
     check("may be missing, including changes made on this host" in printed, printed)
     release_disks(c)
     check("warning" not in backup(c, k, path).output, "the warning stays with a majority")
