@@ -38,6 +38,7 @@
 #include "node/node.h"
 #include "state/keyfile.h"
 #include "state/setting_table.h"
+#include "node/pid_file.h"
 #include "node/writebehind/writebehind.h"
 
 struct options {
@@ -155,24 +156,6 @@ static void leave_terminal(const char *state_dir)
     close(ready_pipe);
 }
 
-static void write_pid_file(const char *path)
-{
-    FILE *f = path ? fopen(ANCHORED(path), "we") : NULL;
-    if (f) {
-        fprintf(f, "%ld\n", (long)getpid());
-        fclose(f);
-    } else if (path) {
-        log_event(LOG_WARN, "event=pid_file_failed path=\"%s\" error=\"%s\"",
-                  ESCAPED_IN_QUOTES(path), strerror(errno));
-    }
-}
-
-static void remove_pid_file(const char *path)
-{
-    if (path)
-        unlink(ANCHORED(path));
-}
-
 /* Executes paxfsd again in this process, to start in quarantine. The state directory's lock is
  * free, and the terminal was left before. Returns only on failure; safe in a signal handler. */
 static void execute_anew(const struct options *o)
@@ -199,7 +182,7 @@ static void begin_anew(const struct options *o)
     execute_anew(o);
     log_event(LOG_ERROR, "event=restart_failed error=\"%s\" what_to_do=\"start paxfsd again\"",
               strerror(errno));
-    remove_pid_file(o->pid_file);
+    pid_file_remove(o->pid_file);
 }
 
 static struct options given; /* for begin_anew_after_fault(), which has no argument */
@@ -266,13 +249,13 @@ static int serve(struct node *n, const struct options *o)
         begin_anew(o);
     }
     if (rc < 0) {
-        remove_pid_file(o->pid_file); /* there is one, if this process began anew */
+        pid_file_remove(o->pid_file); /* there is one, if this process began anew */
         return final_code(h, complain(o->state_dir, error, ""));
     }
     incidents_open(&h->incidents, &h->loop, h->state_dir,
                    n->comeback.is_on ? n->comeback.former : 0);
     full_disk_prepare(&n->full_disk, h);
-    write_pid_file(o->pid_file);
+    pid_file_write(o->pid_file);
     log_event(LOG_INFO, "event=started version=%s pid=%ld applied=%llu formed=%d", PAXFS_VERSION,
               (long)getpid(), (unsigned long long)h->applied_told, h->driver != NULL);
     holding_notify("READY=1");
@@ -287,7 +270,7 @@ static int serve(struct node *n, const struct options *o)
     copies_save(&n->copies);
     const char *pid_file = h->restarts ? NULL : o->pid_file; /* execv() keeps the pid */
     if (n->threads_left) { /* hung workers may still use all this: free nothing */
-        remove_pid_file(pid_file);
+        pid_file_remove(pid_file);
         log_event(LOG_WARN, "event=stopped threads_left=1");
         if (h->restarts)
             begin_anew(o);
@@ -305,7 +288,7 @@ static int serve(struct node *n, const struct options *o)
     watch_log_close(h->watch_log);
     inode_refs_free(h->mount.inodes);
     uv_loop_close(&h->loop);
-    remove_pid_file(pid_file);
+    pid_file_remove(pid_file);
     log_event(LOG_INFO, "event=stopped");
     return final_code(h, h->exit_code);
 }
