@@ -1,6 +1,7 @@
 /* cli/snapshot/restore/restore.c: `paxfs snapshot restore`. It reads the snapshot through the
  * mount, builds a copy beside the target, and then renames it. It never deletes an existing file.
- * in_place.h has the other form, which is also used if a quota has no room for both versions. */
+ * in_place.h has the other form. That one can overwrite concurrent writes, so it is never a
+ * fallback. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/disk_space.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/libc.h"
@@ -152,15 +154,28 @@ static int check_ends(const struct restore *r, int from, const char *name, int t
     return -1;
 }
 
+static void suggest_in_place(const struct restore *r, const char *cause)
+{
+    if (r->may_replace)
+        complain("%s. Make room for both versions of %s, or stop the programs that use it and "
+                 "restore it as root with --in-place, which is not atomic",
+                 cause, r->target.path);
+}
+
 /* The job excludes a restore in place during the exchange, and ends the report of an incomplete
  * one. Like the quotas, it needs access to the daemon. */
 static int copy_and_install(struct restore *r, int from, const char *name, int to, bool sees_quotas)
 {
     struct staging staging;
     struct running_job job = {.state_dir = NULL};
-    if (staging_create(&staging, to) < 0)
+    int rc = staging_create(&staging, to);
+    if (disk_space_ran_out(rc))
+        suggest_in_place(r, "the quota or the filesystem is full, so nothing was restored");
+    if (rc < 0)
         return -1;
-    int rc = staging_copy(&staging, from, name);
+    rc = staging_copy(&staging, from, name);
+    if (rc < 0 && rc != -EINTR)
+        suggest_in_place(r, "the quota or the filesystem may be full");
     if (rc == 0 && sees_quotas)
         rc = jobs_begin_restore(&job, r->state_dir, r->target.path + r->target.mount_size);
     if (rc == 0 && r->may_replace && !r->ignores_locks)
@@ -175,7 +190,6 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     return rc;
 }
 
-/* Returns 0, -1, or 1 if the restore must be done in place. */
 static int restore(struct restore *r)
 {
     const char *name = place_name(&r->source)[0] ? place_name(&r->source) : ".";
@@ -189,13 +203,16 @@ static int restore(struct restore *r)
         rc = quotas_check_owner(r->state_dir, &r->target);
     if (sees_quotas && rc == 0)
         rc = quotas_prevent_copy(r->state_dir, to, from, name);
+    if (rc > 0)
+        suggest_in_place(r,
+                         "quota exceeded: a separate copy does not fit, so nothing was restored");
     if (rc == 0)
         rc = copy_and_install(r, from, name, to, sees_quotas);
     if (from >= 0)
         close(from);
     if (to >= 0)
         close(to);
-    return rc;
+    return rc == 0 ? 0 : -1;
 }
 
 static int find_places(struct restore *r, const char *path, const char *to, bool is_in_place)
@@ -280,12 +297,9 @@ int snapshot_restore(int argc, char **argv)
     int pin = place_pin_snapshot(&r.source, r.snapshot);
     /* After a failure, the mount may lack the quorum for this lookup. */
     bool is_missing = versions_is_missing(&r.source, r.snapshot);
-    int rc = is_in_place ? 1 : restore(&r);
-    if (rc == 1 && !is_in_place)
-        complain("a quota has no room for a separate copy of %s; restoring it in place",
-                 r.target.path);
-    if (rc >= 0)
-        rc = rc == 1 ? in_place_restore(r.snapshot, &r.target, &o) : print_result(&r, o.as_json);
+    int rc = is_in_place ? in_place_restore(r.snapshot, &r.target, &o) : restore(&r);
+    if (rc == 0 && !is_in_place)
+        rc = print_result(&r, o.as_json);
     if (rc < 0 && is_missing)
         versions_suggest(&r.source);
     if (pin >= 0)

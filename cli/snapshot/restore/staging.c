@@ -129,7 +129,7 @@ int staging_create(struct staging *s, int parent)
     if (rc < 0) {
         (void)unlinkat(parent, s->name, AT_REMOVEDIR);
         complain("cannot create a private directory beside the target: %s", strerror(-rc));
-        return -1;
+        return rc;
     }
     /* The copy must inherit neither a default ACL nor the setgid bit. */
     (void)fremovexattr(s->fd, ACL_DEFAULT_NAME);
@@ -164,7 +164,7 @@ int staging_copy(struct staging *s, int from, const char *name)
     else if (rc < 0)
         complain("cannot copy the files from the snapshot%s%s; nothing was restored",
                  rc == -EIO ? "" : ": ", rc == -EIO ? "" : strerror(-rc));
-    return rc < 0 ? -1 : 0;
+    return rc;
 }
 
 void staging_remove(struct staging *s)

@@ -1,7 +1,7 @@
 /* cli/snapshot/restore/staging.h: a private directory beside the target of a restore, in
  * which the copy is built. No other user can enter it and interfere.
  *
- * Functions return 0, or -1 after they have printed the error. */
+ * Functions return 0, or -errno after they have printed the error. */
 #ifndef CLI_SNAPSHOT_RESTORE_STAGING_H
 #define CLI_SNAPSHOT_RESTORE_STAGING_H
 
@@ -12,7 +12,8 @@ struct staging {
 
 /* From here on, SIGINT, SIGTERM, SIGHUP and SIGQUIT only make staging_copy() fail. */
 int staging_create(struct staging *s, int parent);
-/* Copies the entry @name of the directory @from, and makes the copy durable. */
+/* Copies the entry @name of the directory @from, and makes the copy durable. Returns -EINTR after
+ * a signal, and -EIO for any error that the copying process has printed. */
 int staging_copy(struct staging *s, int from, const char *name);
 /* Makes all changes of the filesystem durable. Returns 0, or -1 with errno and no message. */
 int staging_sync(const struct staging *s);

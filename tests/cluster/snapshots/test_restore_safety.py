@@ -143,6 +143,34 @@ def a_dry_run_reports_the_changes_that_a_restore_has_to_omit(c):
     restore("omit", c.mnt(2, "omit"))
 
 
+def check_plain_restore_is_refused(c, name, top):
+    """Only --in-place may overwrite a file that a program is writing."""
+    with open(top + "/app/orders", "r+b", 0) as orders:
+        before, names = contents(top), snapshot_names(c, 1)
+        check_says(run(*command(name, top + "/app")[:-1], expect=1).output, "nothing was restored", "--in-place")
+        check(contents(top) == before and snapshot_names(c, 1) == names, "the refused restore has changed something")
+        check(orders.read() == b"paid", "the open file was overwritten")
+
+
+@test(shared=True)
+def a_plain_restore_refuses_if_a_quota_has_no_room_for_its_copy(c):
+    top, expected = start(c, "tight", {"app/assets": 2 * MIB, "app/orders": 0})
+    write(top + "/app/orders", b"paid")
+    for limits in ("--bytes", "3M"), ("--bytes", "1G", "--inodes", "5"):
+        set_quota(top, *limits)
+        check_plain_restore_is_refused(c, "tight", top)
+    restore("tight", top)
+    check_restored(expected, "tight", top)
+
+
+@test(nodes=1, up=False)
+def a_plain_restore_on_a_full_cluster_names_the_restore_in_place(c):
+    top, _ = start(small(c), "brim", {"app/orders": 0, **{"app/%d" % i: 0 for i in range(100)}})
+    write(top + "/app/orders", b"paid")
+    fill(c.mnt(1, "junk"))
+    check_plain_restore_is_refused(c, "brim", top)
+
+
 @test(nodes=1, up=False)
 def a_restore_on_a_full_cluster_deletes_no_file_that_it_cannot_replace(c):
     top, expected = start(small(c), "full", {str(i): 3000 for i in range(60)})

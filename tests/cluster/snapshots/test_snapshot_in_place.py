@@ -132,7 +132,7 @@ def in_place_replaces_a_running_program(c):
 def a_restore_succeeds_if_its_result_fits_the_quota(c):
     top, expected = start(c, "fits", {"p/a": MIB, "p/b": 0, "p/c": MIB, "p/d": 0, "p/e": MIB})
     run(PAXFS, "quota", "set", top, "--bytes", "3M", "--inodes", "7")
-    for arguments in command("fits", top), command("fits", top + "/p")[:-1]:
+    for arguments in command("fits", top), command("fits", top + "/p"):
         run("sh", "-c", ": >a && rm c d e && touch c && head -c 1M /dev/urandom | tee b d >f", cwd=top + "/p")
         run(*arguments)
         check_restored(expected, "fits", top)
