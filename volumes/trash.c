@@ -17,7 +17,7 @@
 #include "base/text/advice.h"
 
 #define RETENTION ".retention"
-enum { RETENTION_DEFAULT_S = 7 * 24 * 3600, EMPTY_BIN_S = 3600 };
+enum { RETENTION_DEFAULT_S = 7 * 24 * 3600, EMPTY_BIN_S = 3600, IDS_SHOWN_MAX = 20 };
 
 /* ---- removing ---- */
 
@@ -154,12 +154,58 @@ static int purge(struct volume_job *j, struct volume_bin *bin, void *is_found)
     return 0;
 }
 
+struct matches {
+    size_t count;
+    char ids[(IDS_SHOWN_MAX + 1) * (VOLUME_ID_MAX + 2)];
+    bool lacks_own_id; /* a copied volume has the ID of its original, and a damaged one has none */
+};
+
+static int add_match(struct volume_job *, struct volume_bin *bin, void *context)
+{
+    struct matches *m = context;
+    const char *id = bin->entry.info.id;
+    size_t size = strlen(m->ids);
+    if (bin->is_empty)
+        return 0;
+    m->lacks_own_id |= strstr(m->ids, id) != nullptr;
+    if (m->count++ <= IDS_SHOWN_MAX)
+        snprintf(m->ids + size, sizeof m->ids - size, "%s%s", size ? ", " : "",
+                 m->count > IDS_SHOWN_MAX ? "..."
+                 : id[0]                  ? id
+                                          : "none");
+    return 0;
+}
+
+static int fail_ambiguous(struct volume_job *j, const struct matches *m)
+{
+    const char *separation = FORMATTED(". To separate volumes that have no ID of their own, run %s",
+                                       COMMAND("volume undelete %s --as NEW", j->name));
+    return job_fail(j, VOLUME_INVALID,
+                    "%zu removed volumes match, so none was purged; give one of their IDs, which "
+                    "are, from the oldest to the newest: %s; see %s%s",
+                    m->count, m->ids, COMMAND("volume list %s --removed", j->name),
+                    m->lacks_own_id ? separation : "");
+}
+
+/* Stops at the oldest match, because another host may have just removed one more of that name. */
+static int purge_oldest(struct volume_job *j, struct volume_bin *bin, void *is_found)
+{
+    return purge(j, bin, is_found) < 0 ? -1 : *(bool *)is_found;
+}
+
 int trash_run_purge(struct volume_job *j)
 {
+    struct matches matches = {};
     bool is_found = false;
-    if (bins_for_each(j, j->name, purge, &is_found) < 0)
+    if (!j->name[0])
+        return bins_for_each(j, "", purge, &is_found);
+    if (bins_for_each(j, j->name, add_match, &matches) < 0)
         return -1;
-    return is_found || !j->name[0] ? 0 : fail_not_removed(j);
+    if (matches.count > 1)
+        return fail_ambiguous(j, &matches);
+    if (bins_for_each(j, j->name, purge_oldest, &is_found) < 0)
+        return -1;
+    return is_found ? 0 : fail_not_removed(j);
 }
 
 /* ---- retention ---- */

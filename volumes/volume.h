@@ -204,7 +204,8 @@ enum volume_code volume_list_removed(struct volumes *v, const char *name, struct
 /* @name is an ID, or selects the last removed volume of that name. @new_name may be NULL. */
 enum volume_code volume_undelete(struct volumes *v, const char *name, const char *new_name,
                                  struct volume_info *info, struct volume_error *error);
-/* Permanently deletes the removed volumes with this name or ID; NULL: all. */
+/* Permanently deletes the removed volume with this name or ID, and fails with VOLUME_INVALID if
+ * there are several. NULL deletes all removed volumes. */
 enum volume_code volume_purge(struct volumes *v, const char *name, struct volume_error *error);
 
 /* ---- users ---- */

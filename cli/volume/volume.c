@@ -45,6 +45,7 @@ static const char usage[] =
     "TIME (such as 0, 30m or 12h; by default 7d), or until it is purged, which also\n"
     "happens to the oldest ones when space or quotas run out. Its snapshots remain.\n"
     "A removed snapshot cannot be undeleted.\n"
+    "If several removed volumes have one NAME, undelete takes the newest, and purge needs an ID.\n"
     "release: forgets the containers that used the volume on a failed HOST.\n";
 
 struct invocation {
@@ -260,12 +261,26 @@ static bool run_remove(struct invocation *c)
     return true;
 }
 
+/* The newest volume of a name is often an empty one that an engine created after the mistake. */
+static void mention_namesakes(const struct invocation *c)
+{
+    struct volume_list others;
+    struct volume_error error;
+    if (c->as_json || volume_list_removed(c->volumes, c->first, &others, &error) != VOLUME_OK)
+        return;
+    if (others.count > 0)
+        advice_print(stdout, "it was the newest of %zu removed volumes of that name; see %s",
+                     others.count + 1, COMMAND("volume list %s --removed", c->first));
+    free(others.items);
+}
+
 static bool run_undelete(struct invocation *c)
 {
     if (volume_undelete(c->volumes, c->first, c->new_name, &c->info, &c->error))
         return false;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
     report(c, "undeleted volume %s\n", c->info.name);
+    mention_namesakes(c);
     return true;
 }
 

@@ -64,6 +64,32 @@ def a_volume_snapshot_restores_in_place_and_outlives_its_volume(c):
     check_no_remains(c)
 
 
+@test(nodes=1)
+def purge_refuses_a_name_or_an_id_that_several_removed_volumes_have(c):
+    def removed():
+        return sorted(v["id"] for v in volume(c, 1, "list", "db", "--removed")["volumes"])
+
+    ids = []
+    for _ in range(3):
+        ids.append(volume(c, 1, "create", "db")["id"])
+        volume(c, 1, "remove", "db")
+    refused(c, 1, ", ".join(ids), "purge", "db")
+    equal(removed(), sorted(ids))
+    volume(c, 1, "purge", ids[1])
+    check("newest of 2" in run(PAXFS, "volume", "undelete", "db", "--state", c.state(1)).output, "no other is mentioned")
+    volume(c, 1, "purge", "db")
+    equal((removed(), described(c, 1, "db")["id"]), ([], ids[2]))
+
+    run("cp", "-a", c.mnt(1, "volumes", "db"), c.mnt(1, "copy"))
+    volume(c, 1, "remove", "db")
+    os.rename(c.mnt(1, "copy"), c.mnt(1, "volumes", "db"))
+    volume(c, 1, "remove", "db")
+    refused(c, 1, "volume undelete %s --as NEW" % ids[2], "purge", ids[2])
+    volume(c, 1, "undelete", ids[2], "--as", "newer")
+    volume(c, 1, "purge", "db")
+    equal(removed(), [])
+
+
 @test(shared=True)
 def a_removed_volume_is_recoverable_until_its_retention_ends(c):
     ids = []
