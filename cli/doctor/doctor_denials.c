@@ -18,7 +18,8 @@ static const struct {
     {"process", "find this command in /proc",
      "for such processes, a lost lock fences the whole host, a PID file does not keep a second "
      "host from starting a database, writes with io_uring or RWF_NOAPPEND can go to a wrong "
-     "offset, and ls -l of the mount's parent directory waits for a quorum",
+     "offset, any signal fails a call that has waited for 10 s, and ls -l of the mount's parent "
+     "directory waits for a quorum",
      "run it in the host's PID namespace, and with CAP_SYS_PTRACE if /proc has hidepid"},
     {"other_users", "examine the processes of other users in /proc",
      "their PID files may not keep a second host from starting a database, their writes with "

@@ -11,7 +11,7 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/refused_pages.h"
-#include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/interruption.h"
 
 enum { SIGNAL_CHECKS_MAX = 32 }; /* per tick */
 
@@ -269,9 +269,19 @@ static void answer_early(struct call *c, int error)
     call_unref(c);
 }
 
-static bool is_caller_ending(const struct call *c)
+static enum interrupted_call kind_of(const struct call *c)
 {
-    return atomic_load(&c->interrupted) && !c->is_certain && caller_is_ending(c->caller);
+    if (c->is_lock && (c->u.lock.as.flags & FS_LOCK_WAIT))
+        return INTERRUPTED_LOCK_WAIT;
+    return c->is_text || (!c->op && c->u.read.reply) ? INTERRUPTED_READ : INTERRUPTED_CHANGE;
+}
+
+/* The errno with which a signal ends @c without waiting for a tick, or 0. */
+static int immediate_error(const struct call *c)
+{
+    if (!atomic_load(&c->interrupted) || c->is_certain)
+        return 0;
+    return interruption_error(c->caller, kind_of(c), 0);
 }
 
 /* From libfuse, which holds the request's lock: either a worker that read INTERRUPT, which also
@@ -284,8 +294,9 @@ static void on_interrupt(fuse_req_t fuse, void *context)
     ASSERT(c->fuse == fuse);
     atomic_store(&c->interrupted,
                  true); /* before the look: a signal that comes later is the tick's */
-    if (is_caller_ending(c) && claim(c))
-        answer_early(c, EINTR);
+    int error = immediate_error(c);
+    if (error && claim(c))
+        answer_early(c, error);
 }
 
 void call_complete(struct call *c, int error)
@@ -312,8 +323,9 @@ bool call_wait(struct call *c)
     atomic_store(&c->is_claimable, true);
     /* on_interrupt() and frontend_stop() first set their flag, and then claim: either they or these
      * checks find the call. */
-    if (is_caller_ending(c))
-        call_complete(c, EINTR);
+    int error = immediate_error(c);
+    if (error)
+        call_complete(c, error);
     else if (atomic_load(&f->stopping) && !c->is_certain)
         call_complete(c, EIO);
     else
@@ -321,11 +333,11 @@ bool call_wait(struct call *c)
     return false;
 }
 
-typedef bool is_due_fn(struct call *c, uint64_t now_ns, uint64_t limit_ns);
+/* Returns the errno that ends @c now, or 0. */
+typedef int due_error_fn(struct call *c, uint64_t now_ns, uint64_t limit_ns);
 
-/* Answer with @error each call that @is_due accepts. */
-static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns, uint64_t limit_ns,
-                       int error)
+static void answer_due(struct call_lists *l, due_error_fn *due_error, uint64_t now_ns,
+                       uint64_t limit_ns)
 {
     struct call *claimed = NULL, *c, *after;
     pthread_mutex_lock(&l->lock);
@@ -333,15 +345,18 @@ static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns,
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         DL_FOREACH_SAFE(lists[i], c, after)
         {
-            if (is_due(c, now_ns, limit_ns) && call_claim_locked(c))
+            int error = due_error(c, now_ns, limit_ns);
+            if (error && call_claim_locked(c)) {
+                c->early_error = error;
                 DL_APPEND(claimed, c);
+            }
         }
     }
     pthread_mutex_unlock(&l->lock);
     DL_FOREACH_SAFE(claimed, c, after)
     {
         call_disarm(c);
-        answer_early(c, error);
+        answer_early(c, c->early_error);
     }
 }
 
@@ -363,54 +378,56 @@ void calls_fail_matching(struct call_lists *l, bool (*matches)(const struct call
     }
 }
 
-/* Never true of a queued lock. It waits for another process, not for a majority; and after a signal
- * locks_interrupt() tells its caller whether it has the lock. Nor of a granted lock, because its
+/* Always 0 for a queued lock. It waits for another process, not for a majority; and after a signal
+ * locks_interrupt() tells its caller whether it has the lock. Also for a granted lock, because its
  * owner's previous lock could not be restored. */
-static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
+static uint64_t waited_ns(const struct call *c, uint64_t now_ns)
 {
     if (c->is_lock && atomic_load(&c->request.wait.reason) == WAIT_PAGES)
-        return false;
-    return c->list != &c->frontend->calls.queued && now_ns >= c->since_ns &&
-           now_ns - c->since_ns >= limit_ns;
+        return 0;
+    return c->list != &c->frontend->calls.queued && now_ns >= c->since_ns ? now_ns - c->since_ns : 0;
 }
 
-static bool has_timed_out(struct call *c, uint64_t now_ns, uint64_t timeo_ns)
+static int timeout_error(struct call *c, uint64_t now_ns, uint64_t timeo_ns)
 {
     if (timeo_ns == 0)
-        return true;
-    if (!has_waited(c, now_ns, timeo_ns))
-        return false;
+        return EIO;
+    if (waited_ns(c, now_ns) < timeo_ns)
+        return 0;
     c->frontend->calls.timed_out_ns = now_ns;
-    return true;
+    return EIO;
 }
 
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns)
 {
-    answer_due(l, has_timed_out, now_ns, timeo_ns, EIO);
+    answer_due(l, timeout_error, now_ns, timeo_ns);
 }
 
-static bool is_overdue_change(struct call *c, uint64_t now_ns, uint64_t limit_ns)
+static int overdue_change_error(struct call *c, uint64_t now_ns, uint64_t limit_ns)
 {
-    return (c->op || c->is_sync) && !c->fence.is_writeback && has_waited(c, now_ns, limit_ns);
+    bool is_change = (c->op || c->is_sync) && !c->fence.is_writeback;
+    return is_change && waited_ns(c, now_ns) >= limit_ns ? EIO : 0;
 }
 
 void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns)
 {
-    answer_due(l, is_overdue_change, now_ns, limit_ns, EIO);
+    answer_due(l, overdue_change_error, now_ns, limit_ns);
 }
 
 /* The kernel sends INTERRUPT once: what comes after a harmless signal is for us to see. */
-static bool is_given_up(struct call *c, uint64_t now_ns, uint64_t patience_ns)
+static int signal_error(struct call *c, uint64_t now_ns, uint64_t close_patience_ns)
 {
     struct call_lists *l = &c->frontend->calls;
-    bool is_interrupted = atomic_load(&c->interrupted), is_due = has_waited(c, now_ns, patience_ns);
-    if (!(is_interrupted || (c->is_close && is_due)) || c->signal_round == l->signal_round ||
-        l->signal_checks_left == 0)
-        return false;
+    const uint64_t waited = waited_ns(c, now_ns);
+    bool is_interrupted = atomic_load(&c->interrupted);
+    if (!(is_interrupted || (c->is_close && waited >= close_patience_ns)) ||
+        c->signal_round == l->signal_round || l->signal_checks_left == 0)
+        return 0;
     c->signal_round = l->signal_round;
     l->signal_checks_left--;
-    return (is_interrupted && is_due && caller_awaits_handler(c->caller)) ||
-           caller_is_ending(c->caller);
+    if (is_interrupted)
+        return interruption_error(c->caller, kind_of(c), waited);
+    return interruption_is_killed(c->caller) ? EINTR : 0;
 }
 
 /* Each check reads /proc under the lock. With many interrupted calls, a round over all of them
@@ -419,7 +436,7 @@ void calls_interrupt(struct call_lists *l, uint64_t now_ns)
 {
     l->signal_round += l->signal_checks_left > 0 || l->signal_round == 0;
     l->signal_checks_left = SIGNAL_CHECKS_MAX;
-    answer_due(l, is_given_up, now_ns, INTERRUPT_PATIENCE_NS, EINTR);
+    answer_due(l, signal_error, now_ns, INTERRUPT_PATIENCE_NS);
 }
 
 void calls_view(struct call_lists *l, struct frontend_view *view)

@@ -1,12 +1,8 @@
 /* fs/fuse/frontend_call.h: a kernel request that waits for the node, answered exactly once: by the
- * node's callback, by INTERRUPT (EINTR), by timeo or by the end of the frontend (EIO); whoever
+ * node's callback, by INTERRUPT, by timeo or by the end of the frontend (EIO); whoever
  * claims it. Answered early, it is also taken back from the node, if it is not ordered yet.
  *
- * On a local disk no signal is seen to interrupt such a call, and programs do not expect it: timers
- * and children's ends must not make a write fail that happens none the less. So INTERRUPT answers
- * at once only where the caller is ending (Ctrl-C on a program without a handler, kill); else once
- * the call has waited longer than INTERRUPT_PATIENCE_NS, which with a quorum none does: then
- * handlers get their turn. A signal without a handler, such as SIGSTOP, never makes a call fail.
+ * fs/fuse/system/interruption.h decides whether an INTERRUPT ends the call.
  *
  * Two references: whoever answers drops one, the node's callback the other. A lock that is queued
  * has only the one: its answer comes with another slot (fs/fuse/locks/frontend_lock.c). */
@@ -16,8 +12,6 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "fs/fuse/read_op.h"
-
-#define INTERRUPT_PATIENCE_NS (2 * NS_PER_S) /* the longest stall while a majority is there */
 
 typedef void answer_fn(struct call *c, const struct fs_outcome *outcome);
 typedef void resume_fn(struct call *c, const struct fs_outcome *outcome);
@@ -74,6 +68,7 @@ struct call {
     _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */
     bool is_certain; /* an unlock: it happens, whoever still waits for it, and never fails */
+    int early_error; /* while answer_due() has claimed it */
     uint32_t signal_round;    /* in which its caller's signals were last read; under calls.lock */
     bool is_lock;
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
@@ -203,7 +198,7 @@ void unlocks_let_go(struct call_lists *l);
 
 /* Add the calls that wait to @view, whose figures for them are 0. */
 void calls_view(struct call_lists *l, struct frontend_view *view);
-/* Answer with EINTR what was interrupted and need not be patient any longer. */
+/* Ends the calls that the signals of their callers end by now. */
 void calls_interrupt(struct call_lists *l, uint64_t now_ns);
 
 #endif

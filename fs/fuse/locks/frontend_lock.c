@@ -392,6 +392,7 @@ static void encode_unlock(struct call *c, enum fs_op op, uint64_t ino, const str
 {
     c->op = op;
     c->is_certain = true;
+    c->is_close = op == FS_LOCK_LEAVE;
     c->u.lock.last_buffer = streams_last(c->frontend->config.streams);
     c->u.lock.last_returned = calls_last_returned(c->frontend);
     c->u.lock.as = *lock;
@@ -722,8 +723,8 @@ void locks_interrupt(struct frontend *f)
     uint64_t now_ns = clock_now_ns();
     pthread_mutex_lock(&f->calls.lock);
     for (struct call *c = f->calls.queued; c; c = c->next) {
-        /* A signal must not make the change after a PID lock fail. */
-        bool is_interrupted = atomic_load(&c->interrupted) && !c->u.lock.change;
+        /* A signal must not make a request fail that would not block, such as a PID lock. */
+        bool is_interrupted = atomic_load(&c->interrupted) && (c->u.lock.as.flags & FS_LOCK_WAIT);
         if (c->u.lock.cancelling || c->u.lock.awaits_local ||
             !(is_interrupted || is_overdue(c, now_ns)))
             continue;

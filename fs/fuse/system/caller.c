@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,11 +25,6 @@
 #define WRITE_APPENDS     0x10 /* RWF_APPEND */
 #define SLEEP_WAIT_NS     NS_PER_S
 #define LOOKING           CALLER_PRIVILEGES
-
-static uint64_t bit_of(int signal_number)
-{
-    return UINT64_C(1) << (signal_number - 1);
-}
 
 /* The number after @name in @text, which may be NULL; 0 where there is none. */
 static uint64_t number_after(const char *text, const char *name, int base)
@@ -56,7 +50,7 @@ static void read_text(pid_t thread, const char *file, char text[STATUS_SIZE_MAX]
     text[size] = '\0';
 }
 
-/* /proc/THREAD/FILE of any length, to be freed; NULL if it cannot be read. */
+/* /proc/THREAD/FILE of any length, to be freed; NULL, with errno, if it cannot be read. */
 static char *read_whole(pid_t thread, const char *file)
 {
     char path[48], *text = NULL;
@@ -68,9 +62,11 @@ static char *read_whole(pid_t thread, const char *file)
         free(text);
         text = NULL;
     }
+    int error = errno;
     if (stream)
         fclose(stream);
     privileges_restore(before);
+    errno = error;
     return text;
 }
 
@@ -79,46 +75,28 @@ char *caller_read_file(pid_t thread, const char *file)
     return read_whole(thread, file);
 }
 
-struct signals {
-    bool is_known, dumps_core;
-    uint64_t pending, blocked, ignored, caught;
-};
-
-static struct signals signals_of(pid_t thread)
+struct caller_signals caller_signals(pid_t thread)
 {
     char *status = read_whole(thread, "status");
-    struct signals s = {.is_known = status != NULL,
-                        .dumps_core = number_after(status, "\nCoreDumping:", 16) == 1,
-                        .pending = number_after(status, "\nSigPnd:", 16) |
-                                   number_after(status, "\nShdPnd:", 16),
-                        .blocked = number_after(status, "\nSigBlk:", 16),
-                        .ignored = number_after(status, "\nSigIgn:", 16),
-                        .caught = number_after(status, "\nSigCgt:", 16)};
+    if (!status) /* a lack of memory or descriptors passes */
+        return (struct caller_signals){.is_hidden = errno != ENOMEM && errno != EMFILE &&
+                                                    errno != ENFILE};
+    uint64_t sent = number_after(status, "\nSigPnd:", 16) | number_after(status, "\nShdPnd:", 16);
+    uint64_t held = number_after(status, "\nSigBlk:", 16) | number_after(status, "\nSigIgn:", 16);
+    struct caller_signals s = {.is_traced = number_after(status, "\nTracerPid:", 10) != 0,
+                               .is_exiting = !strstr(status, "\nVmSize:"),
+                               .pending = sent & ~held,
+                               .caught = number_after(status, "\nSigCgt:", 16)};
     free(status);
     return s;
 }
 
-/* A signal that ends a process makes the kernel give SIGKILL to each of its threads at once, except
- * where it leaves a core or a tracer is told first: then the signal itself stays pending. */
-bool caller_is_ending(pid_t thread)
-{
-    const int harmless[] = {SIGCHLD, SIGCONT, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGWINCH};
-    struct signals s = signals_of(thread);
-    uint64_t spared = s.blocked | s.ignored | s.caught;
-    for (size_t i = 0; i < ARRAY_COUNT(harmless); i++)
-        spared |= bit_of(harmless[i]);
-    return (s.pending & (~spared | bit_of(SIGKILL))) != 0;
-}
-
-bool caller_awaits_handler(pid_t thread)
-{
-    struct signals s = signals_of(thread);
-    return !s.is_known || (s.pending & s.caught & ~s.blocked);
-}
-
 bool caller_dumps_core(pid_t thread)
 {
-    return signals_of(thread).dumps_core;
+    char *status = read_whole(thread, "status");
+    bool dumps_core = number_after(status, "\nCoreDumping:", 16) == 1;
+    free(status);
+    return dumps_core;
 }
 
 /* A process that enters a container from outside can be in that cgroup too, so the name counts. */
@@ -561,6 +539,25 @@ static int path_argument(long number)
     if (is_among(number, by_first, ARRAY_COUNT(by_first)))
         return 0;
     return is_among(number, by_second, ARRAY_COUNT(by_second)) ? 1 : -1;
+}
+
+bool caller_only_reads(pid_t thread)
+{
+    static const long by_descriptor[] = {
+        SYS_read,  SYS_readv,   SYS_pread64, SYS_preadv,     SYS_preadv2,   SYS_lseek,
+        SYS_fstat, SYS_fstatfs, SYS_fchdir,  SYS_getdents64, SYS_fgetxattr, SYS_flistxattr};
+    const uint64_t changing = O_ACCMODE | O_CREAT | O_TRUNC;
+    struct syscall call = syscall_of(thread);
+#ifdef SYS_open
+    if (call.number == SYS_open)
+        return !(call.arguments[1] & changing);
+#endif
+    if (call.number == SYS_openat)
+        return !(call.arguments[2] & changing);
+    if (call.number == SYS_openat2) /* its flags are in the caller's memory */
+        return false;
+    return path_argument(call.number) >= 0 ||
+           is_among(call.number, by_descriptor, ARRAY_COUNT(by_descriptor));
 }
 
 bool caller_may_rename(pid_t thread)

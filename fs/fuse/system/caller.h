@@ -17,11 +17,17 @@
 /* Returns /proc/THREAD/FILE up to its first NUL byte, or NULL. The caller frees it. */
 char *caller_read_file(pid_t thread, const char *file);
 
-/* True: @thread is being killed, or has a signal pending that will end its process. False also
- * where nobody can tell: it is gone, or of another pid namespace (0). Any thread; does not wait. */
-bool caller_is_ending(pid_t thread);
-/* @thread has a handler for a pending signal. Also true if /proc does not show the thread. */
-bool caller_awaits_handler(pid_t thread);
+struct caller_signals {
+    bool is_hidden;   /* /proc does not show the thread, so all other members are 0 */
+    bool is_traced;
+    bool is_exiting;  /* it has released its memory */
+    uint64_t pending; /* neither blocked nor ignored; bit 0 is signal 1 */
+    uint64_t caught;  /* those with a handler */
+};
+/* Any thread; does not wait. */
+struct caller_signals caller_signals(pid_t thread);
+/* @thread is known to be in a system call that changes nothing, and opens nothing for writing. */
+bool caller_only_reads(pid_t thread);
 /* Whose the lock is that @thread asks for by fcntl(): the request of F_OFD_SETLK and F_OFD_SETLKW
  * looks like any other lock's. */
 enum caller_lock { CALLER_LOCK_UNKNOWN, CALLER_LOCK_OF_PROCESS, CALLER_LOCK_OF_OPEN_FILE };

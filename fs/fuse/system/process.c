@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/libc.h"
@@ -22,6 +23,7 @@ enum {
     STAT_FLAGS = 9,        /* fields of /proc/PID/stat */
     STAT_THREADS = 20,
     STAT_START_TIME = 22,
+    STAT_EXIT_CODE = 52,
     ANCESTORS_MAX = 64,
 };
 
@@ -155,6 +157,14 @@ bool process_is_ancestor(uint64_t process, pid_t thread)
     for (int i = 0; i < ANCESTORS_MAX && pid && pid != process_id(process); i++)
         pid = parent_of(pid);
     return pid == process_id(process);
+}
+
+bool process_was_killed(pid_t thread)
+{
+    char *stat = caller_read_file(thread, "stat");
+    const int status = stat ? (int)stat_field(stat, STAT_EXIT_CODE) : 0;
+    free(stat);
+    return WIFSIGNALED(status);
 }
 
 bool process_is_blocked(pid_t thread)

@@ -23,6 +23,9 @@ bool process_is_running(uint64_t process);
 bool process_has_exited(uint64_t process);
 /* Returns true if @thread belongs to @process or to one of its descendants. Does not wait. */
 bool process_is_ancestor(uint64_t process, pid_t thread);
+/* Returns true if a signal has made @thread exit. It must have begun to exit, and then the function
+ * does not wait. */
+bool process_was_killed(pid_t thread);
 /* Returns true if @thread is in an uninterruptible sleep. */
 bool process_is_blocked(pid_t thread);
 /* Returns true if the kernel has created @thread for io_uring: a worker, or the thread of SQPOLL.

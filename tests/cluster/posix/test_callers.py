@@ -82,7 +82,7 @@ def a_stop_signal_does_not_make_a_waiting_call_fail(c):
         program = subprocess.Popen(["mkdir", c.mnt(leader, "d")])
         wait_until(lambda: c.status(leader)["mount"]["waiting"] > 0, 10, "mkdir waits")
         program.send_signal(signal.SIGSTOP)
-        time.sleep(2.5) # a handler would get its turn after 2 s
+        time.sleep(2.5) # a read would end for a handler of Ctrl-C after 2 s
         program.send_signal(signal.SIGCONT)
     finally:
         go_on(c, others(c, leader))

@@ -139,7 +139,7 @@ class Process:
         return Process(self.service, self.result(), here)
 
     def kill(self):
-        """Does not wait: a process with a pending change or lock exits only when its host has a quorum."""
+        """Does not wait: without a quorum, a process with a lock or a modified mapping does not exit immediately."""
         with contextlib.suppress(ProcessLookupError):
             signal.pidfd_send_signal(self.pidfd, signal.SIGKILL)
 

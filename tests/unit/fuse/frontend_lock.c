@@ -10,6 +10,7 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 
@@ -259,6 +260,21 @@ Test(frontend_lock, a_signal_ends_a_wait_and_the_lock_is_never_given)
         foreign(FS_UNLOCK, flags_of(way));
         cr_expect_eq(locks(true), 0);
     }
+}
+
+/* The lock may have been closed, so the request must wait 1.5 s for the other host's reply. */
+Test(frontend_lock, a_signal_does_not_refuse_a_try)
+{
+    foreign(FS_LOCK, flags_of(FLOCK));
+    const uint64_t began_ns = clock_now_ns();
+    pid_t child = local_backend_fork(b);
+    if (child == 0) {
+        sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_signal}, NULL);
+        setitimer(ITIMER_REAL, &(struct itimerval){{.tv_usec = 1000}, {.tv_usec = 1000}}, NULL);
+        _exit(lock(fd, FLOCK, F_WRLCK, false));
+    }
+    cr_expect_eq(end_of(child), EAGAIN);
+    cr_expect_geq(clock_now_ns() - began_ns, NS_PER_S, "it has not waited for the other host");
 }
 
 Test(frontend_lock, whoever_is_killed_waits_no_more_and_holds_nothing)

@@ -24,6 +24,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/system/interruption.h"
 #include "tests/support/local_backend.h"
 
 /* libfuse keeps an INTERRUPT that came after the answer, and forgets it at the end of the session;
@@ -712,6 +713,7 @@ struct waiter {
     const char *name, *new_name;
     int fd;
     pid_t process;
+    bool handles_ctrl_c;
 };
 
 static void on_signal(int number)
@@ -756,6 +758,8 @@ static void waiter_start(struct waiter *w)
     if (w->process > 0)
         return;
     sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_signal}, NULL); /* no SA_RESTART */
+    if (w->handles_ctrl_c)
+        sigaction(SIGINT, &(struct sigaction){.sa_handler = on_signal}, NULL);
     _exit(wait_for_answer(w));
 }
 
@@ -789,7 +793,10 @@ static void do_survive_signal(const struct local_backend_config *config, struct 
     start_in(config);
     start_waiting(&w);
     interrupt(&w);
+    if (w.handles_ctrl_c)
+        kill(w.process, SIGINT);
     tick(0);
+    tick(2 * HIDDEN_PATIENCE_NS);
     cr_expect_eq(view().waiting, 1);
     local_backend_hold(backend, false);
     cr_expect_eq(waiter_join(&w), error);
@@ -805,26 +812,31 @@ Test(frontend_mount, a_signal_with_a_handler_does_not_fail_a_read)
     do_survive_signal(&after_read_index, (struct waiter){.kind = WAIT_STAT, .name = "a"}, ENOENT);
 }
 
-/* Without a quorum, the handler of an interactive program for Ctrl-C gets its turn. */
-static void do_interrupt_late(const struct local_backend_config *config, struct waiter w)
+Test(frontend_mount, a_handler_of_ctrl_c_does_not_fail_a_change)
 {
-    start_in(config);
+    const struct waiter w = {.kind = WAIT_MKDIR, .name = "a", .handles_ctrl_c = true};
+    do_survive_signal(&at_once, w, 0);
+}
+
+Test(frontend_mount, a_handler_of_ctrl_c_does_not_fail_the_lookup_before_a_change)
+{
+    const struct waiter w = {.kind = WAIT_MKDIR, .name = "a", .handles_ctrl_c = true};
+    do_survive_signal(&after_read_index, w, 0);
+}
+
+/* Without a quorum, the handler of an interactive program for Ctrl-C gets its turn. */
+Test(frontend_mount, a_handler_of_ctrl_c_ends_a_read_that_waits_long)
+{
+    start_in(&after_read_index);
+    struct waiter w = {.kind = WAIT_STAT, .name = "a", .handles_ctrl_c = true};
     start_waiting(&w);
     interrupt(&w);
-    tick(INTERRUPT_PATIENCE_NS);
+    kill(w.process, SIGINT);
+    while (view().waiting > 0) /* the system call is known only while its thread sleeps */
+        tick(INTERRUPT_PATIENCE_NS);
     cr_expect_eq(waiter_join(&w), EINTR);
     local_backend_wait_cancelled(backend, 1);
     local_backend_hold(backend, false);
-}
-
-Test(frontend_mount, a_change_that_waits_long_ends_with_eintr_by_any_signal)
-{
-    do_interrupt_late(&at_once, (struct waiter){.kind = WAIT_MKDIR, .name = "a"});
-}
-
-Test(frontend_mount, a_read_that_waits_long_ends_with_eintr_by_any_signal)
-{
-    do_interrupt_late(&after_read_index, (struct waiter){.kind = WAIT_STAT, .name = "a"});
 }
 
 /* No tick: at once. */
