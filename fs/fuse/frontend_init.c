@@ -51,13 +51,10 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     k->guards_uring =
         uname(&system) < 0 || uring_probe_needs_guard(k->uring_probe, system.release, in.minor);
     k->can_repeat = offered & INIT_HAS_RESEND;
-    /* Version 0.3.0 declined FUSE_SYNCFS, and a takeover must reproduce the first reply. */
-    uint64_t allowed = k->is_takeover ? (uint64_t)reply_of(k->kept).flags2 << 32 : UINT64_MAX;
     /* libfuse 3.14.0 accepts FUSE_CAP_PARALLEL_DIROPS, but does not tell the kernel. A kernel
      * before 6.6 ignores the flag for direct descriptors, and refuses their shared mappings. */
     k->added_flags = FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP |
-                     (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT)) |
-                     (offered & allowed & INIT_HAS_SYNCFS);
+                     (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT | INIT_HAS_SYNCFS));
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
     k->copies_writeback = in.minor < MINOR_AWAITS_WRITEBACK;
 }
@@ -73,7 +70,7 @@ void init_on_request(struct kernel_features *k, const struct fuse_buf *request)
 }
 
 /* Other fields and flags follow the version of libfuse, and change neither the requests that paxfs
- * receives nor the effect of its replies. */
+ * receives nor the effect of its replies. FUSE_SYNCFS is served whether or not it was accepted. */
 bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_out *own)
 {
     const uint64_t relied_on =
@@ -83,7 +80,7 @@ bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_
         FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV | FUSE_POSIX_ACL | FUSE_MAX_PAGES |
         FUSE_CACHE_SYMLINKS | FUSE_NO_OPENDIR_SUPPORT | FUSE_EXPLICIT_INVAL_DATA |
         FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT | FUSE_SECURITY_CTX | INIT_CREATE_SUPP_GROUP |
-        INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP | INIT_OVER_IO_URING | INIT_HAS_SYNCFS;
+        INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP | INIT_OVER_IO_URING;
     struct fuse_init_out first = reply_of(kept);
     return first.major == own->major && ((flags_of(&first) ^ flags_of(own)) & relied_on) == 0 &&
            first.max_write <= own->max_write && first.max_pages <= own->max_pages &&

@@ -15,9 +15,9 @@
  * the mount that the caller uses, and come with what makes an inode alone
  * (fs/fuse/system/caller.h). */
 #define INIT_ALLOW_IDMAP (UINT64_C(1) << 40)
-/* The kernel forwards sync(2) and syncfs(2) as FUSE_SYNCFS. It offers this flag only if /dev/fuse
- * was opened with CAP_SYS_ADMIN. */
-#define INIT_HAS_SYNCFS (UINT64_C(1) << 43)
+/* The kernel forwards sync(2) and syncfs(2) as FUSE_SYNCFS, since Linux 7.4. It offers this flag
+ * only if /dev/fuse was opened with CAP_SYS_ADMIN. */
+#define INIT_HAS_SYNCFS (UINT64_C(1) << 44)
 
 struct fuse_buf;
 struct fuse_init_out;

@@ -17,6 +17,10 @@
 
 enum { REPLY_MS = 60000 };
 
+/* The numbers of Linux 7.4. The frontend's own constants would hide a wrong one. */
+static constexpr uint64_t HAS_IO_URING_BUFPOOL = UINT64_C(1) << 43;
+static constexpr uint64_t HAS_SYNCFS = UINT64_C(1) << 44;
+
 static struct local_backend *backend;
 static struct frontend *frontend;
 static struct takeover_mount kept;
@@ -95,8 +99,8 @@ static int receive_reply(void *body, size_t size)
     return header.error;
 }
 
-/* Starts a new mount; true if the frontend accepts FUSE_SYNCFS. */
-static bool negotiate(uint64_t offered)
+/* Starts a new mount. Returns those of the flags 32 to 63 in @offered that the frontend accepts. */
+static uint64_t negotiate(uint64_t offered)
 {
     struct fuse_init_in in = {
         .major = 7, .minor = 47, .flags = FUSE_INIT_EXT, .flags2 = (uint32_t)(offered >> 32)};
@@ -105,18 +109,26 @@ static bool negotiate(uint64_t offered)
     cr_assert_eq(start_frontend(false), 0);
     send_request(FUSE_INIT, &in, sizeof in);
     cr_assert_eq(receive_reply(&out, sizeof out), 0);
-    return ((uint64_t)out.flags2 << 32) & INIT_HAS_SYNCFS;
+    return ((uint64_t)out.flags2 << 32) & offered;
 }
 
 Test(frontend_syncfs, is_declined_unless_the_kernel_offers_it)
 {
-    cr_expect_not(negotiate(0));
+    struct fuse_init_out reply;
+    (void)negotiate(0);
+    memcpy(&reply, kept.init.told, sizeof reply);
+    cr_expect_eq(reply.flags2 & HAS_SYNCFS >> 32, 0);
+}
+
+Test(frontend_syncfs, is_accepted_without_the_buffer_pools_of_io_uring)
+{
+    cr_expect_eq(negotiate(HAS_SYNCFS | HAS_IO_URING_BUFPOOL), HAS_SYNCFS);
 }
 
 Test(frontend_syncfs, waits_for_the_barrier_and_reports_its_result)
 {
     static const int errors[] = {0, -EIO};
-    cr_assert(negotiate(INIT_HAS_SYNCFS));
+    cr_assert(negotiate(HAS_SYNCFS));
     for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
         barrier = NULL;
         send_request(FUSE_SYNCFS, &(struct fuse_syncfs_in){0}, sizeof(struct fuse_syncfs_in));
@@ -137,16 +149,27 @@ static int take_over(void)
 
 Test(frontend_syncfs, a_mount_that_accepted_it_is_taken_over)
 {
-    cr_assert(negotiate(INIT_HAS_SYNCFS));
+    cr_assert(negotiate(HAS_SYNCFS));
     cr_expect_eq(take_over(), 0);
 }
 
 Test(frontend_syncfs, a_mount_of_a_version_that_declined_it_is_taken_over)
 {
     struct fuse_init_out reply;
-    cr_assert(negotiate(INIT_HAS_SYNCFS));
+    cr_assert(negotiate(HAS_SYNCFS));
     memcpy(&reply, kept.init.told, sizeof reply);
-    reply.flags2 &= ~(uint32_t)(INIT_HAS_SYNCFS >> 32);
+    reply.flags2 &= ~(uint32_t)(HAS_SYNCFS >> 32);
+    memcpy(kept.init.told, &reply, sizeof reply);
+    cr_expect_eq(take_over(), 0);
+}
+
+Test(frontend_syncfs, a_mount_of_a_version_that_took_buffer_pools_for_it_is_taken_over)
+{
+    struct fuse_init_out reply;
+    cr_assert(negotiate(HAS_SYNCFS | HAS_IO_URING_BUFPOOL));
+    memcpy(&reply, kept.init.told, sizeof reply);
+    reply.flags2 &= ~(uint32_t)(HAS_SYNCFS >> 32);
+    reply.flags2 |= (uint32_t)(HAS_IO_URING_BUFPOOL >> 32);
     memcpy(kept.init.told, &reply, sizeof reply);
     cr_expect_eq(take_over(), 0);
 }
