@@ -9,6 +9,7 @@
 #include "fs/store/store.h"
 
 enum { LMDB_BYTE = 0 }; /* see mdb_env_excl_lock() */
+enum { TURSO_BYTE = 0 };
 
 static const struct {
     const char *name; /* the end of the path */
@@ -18,6 +19,7 @@ static const struct {
     {SQLITE_SHM_SUFFIX, SQLITE_WAL_SUFFIX, SQLITE_OPEN_BYTE},
     {"/lock.mdb", "/data.mdb", LMDB_BYTE},
     {"-lock", "", LMDB_BYTE}, /* MDB_NOSUBDIR */
+    {"-tshm", SQLITE_WAL_SUFFIX, TURSO_BYTE},
 };
 
 bool host_memory_to_log_path(char *path, uint64_t offset)
@@ -35,8 +37,12 @@ bool host_memory_to_log_path(char *path, uint64_t offset)
 
 static bool has_range_of_memory(const struct fs_lock *lock)
 {
-    return !(lock->flags & FS_LOCK_FLOCK) && lock->start == lock->end &&
-           (lock->start == SQLITE_OPEN_BYTE || lock->start == LMDB_BYTE);
+    if ((lock->flags & FS_LOCK_FLOCK) || lock->start != lock->end)
+        return false;
+    for (size_t i = 0; i < ARRAY_COUNT(memories); i++)
+        if (lock->start == memories[i].offset)
+            return true;
+    return false;
 }
 
 /* The kernel also adds this mark when it has only dropped the cached name. */

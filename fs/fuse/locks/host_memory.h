@@ -1,18 +1,18 @@
 /* fs/fuse/locks/host_memory.h: files that the processes of one host map as shared memory.
  *
- * SQLite in WAL mode keeps an index in FILE-shm, and LMDB its readers and mutex in lock.mdb or
- * FILE-lock. Mapped pages reach other hosts late and overwrite whole pages, so two hosts that used
- * one such file would silently lose commits.
+ * SQLite in WAL mode keeps an index in FILE-shm, and Turso in FILE-tshm. LMDB keeps its readers and
+ * mutex in lock.mdb or FILE-lock. Mapped pages reach other hosts late and overwrite whole pages, so
+ * two hosts that used one such file would silently lose commits.
  *
  * The file therefore belongs to the first host that opens it. Each process holds a shared fcntl or
  * OFD lock on one particular byte while it maps the file. Other hosts get EAGAIN for that lock;
  * SQLite normally waits before it gets that far (fs/fuse/sqlite/turns.h).
  *
- * SQLite writes FILE-wal, and LMDB its data file, without locking them. A host that has lost its
- * locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. Below LEVEL_SEVENTH,
- * they are bound to the lock on the shared memory instead. Where the name comes from /proc, that
- * covers only the first LMDB process of a host: later ones take the lock before they open the data
- * file. */
+ * SQLite and Turso write FILE-wal, and LMDB its data file, without locking them. A host that has
+ * lost its locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. Below
+ * LEVEL_SEVENTH, they are bound to the lock on the shared memory instead. Where the name comes from
+ * /proc, that covers only the first LMDB process of a host: later ones take the lock before they
+ * open the data file. */
 #ifndef FS_FUSE_LOCKS_HOST_MEMORY_H
 #define FS_FUSE_LOCKS_HOST_MEMORY_H
 

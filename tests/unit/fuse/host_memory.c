@@ -180,6 +180,11 @@ Test(host_memory, the_old_lmdb_data_stays_unwritable_after_another_host_took_its
     expect_unwritable_after_takeover("a.mdb-lock", 0, "a.mdb");
 }
 
+Test(host_memory, the_old_turso_wal_stays_unwritable_after_another_host_took_the_database)
+{
+    expect_unwritable_after_takeover("a.db-tshm", 0, "a.db-wal");
+}
+
 Test(host_memory, losing_the_lock_fences_writes_to_the_lmdb_data)
 {
     static const char *const names[][2] = {{"db/lock.mdb", "db/data.mdb"}, {"a.mdb-lock", "a.mdb"}};
@@ -204,6 +209,7 @@ Test(host_memory, is_found_in_the_store_for_a_caller_with_pid_0)
         {"lock.mdb", "data.mdb", 0, true}, {"app.db-lock", "app.db", 0, true},
         {"a-shm", "a-wal", PLACE, true},   {"-lock", NULL, 0, true},
         {"b-shm", NULL, 0, false},         {"records", NULL, PLACE, false},
+        {"c-tshm", "c-wal", 0, true},      {"d-tshm", NULL, PLACE, false},
     };
     struct look look;
     local_backend_require(backend, LEVEL_THIRD); /* files know their directory */
