@@ -12,7 +12,6 @@
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/uio.h>
 
 #include "base/assert.h"
 #include "base/clock.h"
@@ -31,94 +30,38 @@
 
 enum { NOTIFY_RESEND = 7 }; /* linux/fuse.h of Debian 12 is older */
 
-static _Thread_local bool has_answered;
-static _Thread_local uint32_t open_flags; /* for this thread's next reply */
-
-bool device_has_answered(void)
-{
-    return has_answered;
-}
-
 /* Where a daemon is killed while the kernel copies a request into a page that is yet to be made, the
  * call fails with EIO, and is not repeated to the next daemon. So a worker's buffer has all its
  * pages from the start. */
-static void make_pages(void *bytes, size_t room)
+static void *new_buffer(void)
 {
-    static _Thread_local const void *made;
-    if (made == bytes)
-        return;
+    void *bytes = malloc(READ_ROOM);
     uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), first = (uintptr_t)bytes / page * page;
-    size_t size = (uintptr_t)bytes + room - first;
-    (void)madvise((void *)first, size, MADV_POPULATE_WRITE);
-    made = bytes;
+    if (bytes)
+        (void)madvise((void *)first, (uintptr_t)bytes + READ_ROOM - first, MADV_POPULATE_WRITE);
+    return bytes;
 }
 
-static bool needs_reply(uint32_t opcode)
+int device_read(int fd, struct fuse_buf *buffer)
+{
+    if (!buffer->mem && !(buffer->mem = new_buffer()))
+        return -ENOMEM;
+    ssize_t size = read(fd, buffer->mem, READ_ROOM);
+    if (size < 0 && errno == ENOENT) /* the request was interrupted meanwhile */
+        return -EINTR;
+    if (size < 0)
+        return errno == ENODEV ? 0 : -errno;
+    if (size < (ssize_t)sizeof(struct fuse_in_header))
+        return -EIO;
+    buffer->size = (size_t)size;
+    return (int)size;
+}
+
+bool device_expects_reply(uint32_t opcode)
 {
     return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT &&
            opcode != FUSE_NOTIFY_REPLY;
 }
-
-/* libfuse also replies to some interrupts, which have odd IDs. */
-static bool ends_request(const struct fuse_out_header *out)
-{
-    return out->unique != 0 && out->unique % 2 == 0;
-}
-
-static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
-{
-    struct frontend *f = context;
-    make_pages(bytes, room);
-    has_answered = false;
-    ssize_t size = read(fd, bytes, room);
-    if (size < (ssize_t)sizeof(struct fuse_in_header))
-        return size;
-    const struct fuse_in_header *in = bytes;
-    if (needs_reply(in->opcode))
-        atomic_fetch_add(&f->open_requests, 1);
-    in_flight_begin(&f->in_flight, in);
-    open_files_on_request(f->open_files, in, store_applied(f->config.store));
-    return size;
-}
-
-void device_add_open_flags(uint32_t flags)
-{
-    open_flags = flags;
-}
-
-/* The replies to OPEN and CREATE both end with a struct fuse_open_out. */
-static void complete_open_reply(const struct iovec *last)
-{
-    ASSERT(last->iov_len >= sizeof(struct fuse_open_out));
-    struct fuse_open_out *end = (void *)((char *)last->iov_base + last->iov_len);
-    end[-1].open_flags |= open_flags;
-    open_flags = 0;
-}
-
-static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context)
-{
-    struct frontend *f = context;
-    bool is_notice = ((struct fuse_out_header *)iov[0].iov_base)->unique == 0;
-    if (!is_notice && !atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed) &&
-        !atomic_exchange(&f->kernel.has_reply, true) && init_on_reply(&f->kernel, iov, count))
-        return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
-    if (open_flags && !is_notice)
-        complete_open_reply(&iov[count - 1]);
-    open_files_on_reply(f->open_files, iov, count);
-    ssize_t size = writev(fd, iov, count);
-    if (ends_request(iov[0].iov_base))
-        atomic_fetch_sub(&f->open_requests, 1);
-    has_answered |= !is_notice;
-    if (!is_notice)
-        in_flight_end(&f->in_flight, f->config.operations, iov, count);
-    /* Expected: the kernel does not hold the notice's inode or name any more, or the mount is gone.
-     * libfuse would print all errors but ENOENT to stderr. */
-    if (size < 0 && (is_notice || atomic_load(&f->stopping)))
-        errno = ENOENT;
-    return size;
-}
-
-const struct fuse_custom_io device_io = {.read = device_read, .writev = device_writev};
 
 /* Of what @path is, or, where it is "", @dir itself. 0 or -errno. */
 static int minor_of(int dir, const char *path, uint32_t *minor)
@@ -223,7 +166,8 @@ void device_fail_requests(int fd, int duration_ms)
     struct fuse_in_header *in = malloc(READ_ROOM);
     while (in && clock_now_ns() < until_ns && poll(&device, 1, duration_ms) == 1 &&
            device.revents == POLLIN) {
-        if (read_nonblocking(fd, in, READ_ROOM) < (ssize_t)sizeof *in || !needs_reply(in->opcode))
+        if (read_nonblocking(fd, in, READ_ROOM) < (ssize_t)sizeof *in ||
+            !device_expects_reply(in->opcode))
             continue;
         struct fuse_out_header out = {.len = sizeof out, .error = -ENOTCONN, .unique = in->unique};
         if (write(fd, &out, sizeof out) < 0)
@@ -262,11 +206,12 @@ void device_detach(const char *mountpoint, uint32_t minor)
         log_event(LOG_WARN, "event=detach_failed error=%d", rc);
 }
 
-void device_blind(int fd)
+int device_blind(int fd)
 {
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null < 0)
-        return;
-    dup3(null, fd, O_CLOEXEC);
+        return -errno;
+    int rc = dup3(null, fd, O_CLOEXEC) < 0 ? -errno : 0;
     close(null);
+    return rc;
 }

@@ -4,11 +4,10 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-/* The INIT answer gets the flags libfuse leaves out. */
-extern const struct fuse_custom_io device_io;
-/* Adds FOPEN_ flags that libfuse 3.14.0 lacks to this thread's next reply, which must be a
- * successful one to an OPEN or CREATE. */
-void device_add_open_flags(uint32_t flags);
+/* Waits for a request, and reads it into @buffer, whose memory the first call allocates. Returns
+ * its size, 0 if the connection has ended, or -errno. */
+int device_read(int fd, struct fuse_buf *buffer);
+bool device_expects_reply(uint32_t opcode);
 
 /* The minor number of the mount's device, without asking the filesystem itself. 0 or -errno. */
 int device_minor(const char *mountpoint, uint32_t *minor);
@@ -30,11 +29,9 @@ bool device_has_request(int fd);
 /* Reads requests and fails them with ENOTCONN for about @duration_ms, or until the connection ends.
  * Only for a mount that no other daemon will take over. */
 void device_fail_requests(int fd, int duration_ms);
-/* This thread has written an answer since it last read a request. */
-bool device_has_answered(void);
 /* Detach the mount if it still is at @mountpoint. With privileges, this also aborts it. */
 void device_detach(const char *mountpoint, uint32_t minor);
-/* Let @fd refer to nothing, while others may still use the number. */
-void device_blind(int fd);
+/* Let @fd refer to nothing, while others may still use the number. 0 or -errno. */
+int device_blind(int fd);
 
 #endif

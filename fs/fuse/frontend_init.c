@@ -1,11 +1,14 @@
 #include "fs/fuse/frontend_init.h"
 
 #include <string.h>
+#include <sys/uio.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 #include <linux/fuse.h>
 
 #include "base/assert.h"
+#include "base/limits.h"
 #include "fs/fuse/frontend_internal.h"
 
 #define INIT_CREATE_SUPP_GROUP (UINT64_C(1) << 34)
@@ -13,6 +16,22 @@
 
 #define MINOR_COUNTS_EVICTIONS 42 /* Linux 6.14 */
 #define MINOR_AWAITS_WRITEBACK 44 /* Linux 6.16 */
+
+/* Requests that the kernel may have sent without a caller waiting for each. */
+constexpr uint16_t BACKGROUND_MAX = 256;
+
+/* Accepted if the kernel offers them. Without FUSE_ATOMIC_O_TRUNC, the kernel truncates by a
+ * SETATTR after the open, which is a change like any other. FUSE_HANDLE_KILLPRIV would leave the
+ * suid bit to paxfs, which does not know the caller's capabilities. FUSE_ASYNC_DIO sends all pieces
+ * of a large append together, and reports the whole append as failed if one piece fails
+ * (docs/internals/kernel-cache.md). */
+constexpr uint64_t WANTED = FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_EXPORT_SUPPORT |
+                            FUSE_DONT_MASK | FUSE_FLOCK_LOCKS | FUSE_AUTO_INVAL_DATA |
+                            FUSE_DO_READDIRPLUS | FUSE_READDIRPLUS_AUTO | FUSE_PARALLEL_DIROPS |
+                            FUSE_POSIX_ACL | FUSE_MAX_PAGES | FUSE_SETXATTR_EXT | INIT_HAS_SYNCFS;
+/* A kernel ignores those that it does not know. */
+constexpr uint64_t ALWAYS_SET =
+    FUSE_BIG_WRITES | FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP;
 
 /* The reply that the kernel received from the first daemon. */
 static struct fuse_init_out reply_of(const struct takeover_init *init)
@@ -28,22 +47,20 @@ static uint64_t flags_of(const struct fuse_init_out *reply)
     return reply->flags | (uint64_t)reply->flags2 << 32;
 }
 
-/* All zeros where it is another request. */
-static struct fuse_init_in init_of(const struct fuse_buf *buffer)
+/* Older kernels send fewer fields. */
+static struct fuse_init_in init_of(const uint8_t *request, size_t size)
 {
-    const struct fuse_in_header *header = buffer->mem;
-    struct fuse_init_in in = {0};
-    if (header->opcode != FUSE_INIT || buffer->size < sizeof(*header) + 16)
-        return in;
-    size_t size = buffer->size - sizeof(*header); /* 16 up to and with `flags`: all kernels */
-    memcpy(&in, header + 1, size < sizeof(in) ? size : sizeof(in));
+    struct fuse_init_in in = {};
+    size -= sizeof(struct fuse_in_header);
+    memcpy(&in, request + sizeof(struct fuse_in_header), size < sizeof in ? size : sizeof in);
     return in;
 }
 
-static void record_features(struct kernel_features *k, const struct fuse_buf *request)
+/* Records the features that @in offers, and returns the reply. */
+static struct fuse_init_out negotiate(struct kernel_features *k, struct fuse_init_in in)
 {
-    struct fuse_init_in in = init_of(request);
     uint64_t offered = in.flags | (in.flags & FUSE_INIT_EXT ? (uint64_t)in.flags2 << 32 : 0);
+    uint64_t flags = (offered & WANTED) | ALWAYS_SET;
     k->setxattr_ext = offered & FUSE_SETXATTR_EXT;
     k->unlocks_written = k->setxattr_ext; /* both came with the same release */
     k->maps_direct = offered & INIT_DIRECT_IO_ALLOW_MMAP;
@@ -51,27 +68,52 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     k->guards_uring =
         uname(&system) < 0 || uring_probe_needs_guard(k->uring_probe, system.release, in.minor);
     k->can_repeat = offered & INIT_HAS_RESEND;
-    /* libfuse 3.14.0 accepts FUSE_CAP_PARALLEL_DIROPS, but does not tell the kernel. A kernel
-     * before 6.6 ignores the flag for direct descriptors, and refuses their shared mappings. */
-    k->added_flags = FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP |
-                     (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT | INIT_HAS_SYNCFS));
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
     k->copies_writeback = in.minor < MINOR_AWAITS_WRITEBACK;
+    atomic_store(&k->has_reply, true);
+    return (struct fuse_init_out){
+        .major = FUSE_KERNEL_VERSION,
+        .minor = INIT_MINOR,
+        .max_readahead = in.max_readahead,
+        .flags = (uint32_t)flags,
+        .flags2 = (uint32_t)(flags >> 32),
+        .max_background = BACKGROUND_MAX,
+        .congestion_threshold = BACKGROUND_MAX * 3 / 4,
+        .max_write = WRITE_SIZE_MAX,
+        .max_pages = flags & FUSE_MAX_PAGES ? (uint16_t)(WRITE_SIZE_MAX / getpagesize()) : 0,
+        .time_gran = 1,
+    };
 }
 
-void init_on_request(struct kernel_features *k, const struct fuse_buf *request)
+static void save(struct takeover_init *kept, const struct fuse_buf *request,
+                 const struct fuse_init_out *reply)
 {
-    record_features(k, request);
-    if (!k->kept || k->is_takeover)
+    atomic_store(&kept->is_whole, false);
+    if (request->size > sizeof kept->asked)
         return;
-    atomic_store(&k->kept->is_whole, false);
-    k->kept->asked_size = request->size > KEPT_INIT_MAX ? 0 : (uint32_t)request->size;
-    memcpy(k->kept->asked, request->mem, k->kept->asked_size);
+    memcpy(kept->asked, request->mem, request->size);
+    kept->asked_size = (uint32_t)request->size;
+    memcpy(kept->told, reply, sizeof *reply);
+    kept->told_size = sizeof *reply;
+    atomic_store(&kept->is_whole, true);
 }
 
-/* Other fields and flags follow the version of libfuse, and change neither the requests that paxfs
- * receives nor the effect of its replies. FUSE_SYNCFS is served whether or not it was accepted. */
-bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_out *own)
+void init_reply(struct kernel_features *k, int fd, const struct fuse_buf *request)
+{
+    const struct fuse_in_header *in = request->mem;
+    struct fuse_init_out reply = negotiate(k, init_of(request->mem, request->size));
+    struct fuse_out_header header = {.len = sizeof header + sizeof reply, .unique = in->unique};
+    struct iovec parts[] = {{&header, sizeof header}, {&reply, sizeof reply}};
+    if (k->kept)
+        save(k->kept, request, &reply);
+    /* If this fails, the connection has ended, which the next read reports. */
+    [[maybe_unused]] ssize_t written = writev(fd, parts, ARRAY_COUNT(parts));
+}
+
+/* Whether a daemon whose reply is @own can serve the mount that was negotiated in @kept. Other
+ * fields and flags change neither the requests that paxfs receives nor the effect of its replies.
+ * FUSE_SYNCFS is served whether or not it was accepted. */
+static bool can_continue(const struct takeover_init *kept, const struct fuse_init_out *own)
 {
     const uint64_t relied_on =
         FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_EXPORT_SUPPORT |
@@ -87,21 +129,12 @@ bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_
            first.time_gran == own->time_gran;
 }
 
-bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count)
+bool init_resume(struct kernel_features *k)
 {
-    struct takeover_init *kept = k->kept;
-    if (count != 2 || iov[1].iov_len < sizeof(struct fuse_init_out))
-        return k->is_takeover; /* an error, or a kernel before 2015 */
-    struct fuse_init_out *reply = iov[1].iov_base;
-    size_t size = iov[1].iov_len;
-    reply->flags |= (uint32_t)k->added_flags;
-    reply->flags2 |= (uint32_t)(k->added_flags >> 32);
-    if (k->is_takeover) {
-        k->has_same_reply = init_can_continue(kept, reply);
-    } else if (kept && kept->asked_size > 0 && size <= KEPT_INIT_MAX) {
-        memcpy(kept->told, reply, size);
-        kept->told_size = (uint32_t)size;
-        atomic_store(&kept->is_whole, true);
-    }
-    return k->is_takeover;
+    const struct takeover_init *kept = k->kept;
+    if (!kept->is_whole || kept->asked_size < sizeof(struct fuse_in_header) ||
+        kept->asked_size > sizeof kept->asked)
+        return false;
+    struct fuse_init_out own = negotiate(k, init_of(kept->asked, kept->asked_size));
+    return can_continue(kept, &own);
 }

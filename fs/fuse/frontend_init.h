@@ -1,6 +1,6 @@
 /* fs/fuse/frontend_init.h: FUSE_INIT, the first request of a mount, and the kernel features that it
- * negotiates. The kernel sends it only once. A daemon that takes over a mount therefore replays the
- * saved request to libfuse, and checks that its own reply agrees with the saved one. */
+ * negotiates. The kernel sends it only once. A daemon that takes over a mount therefore reads the
+ * saved request, and checks that its own reply would agree with the saved one. */
 #ifndef FS_FRONTEND_INIT_H
 #define FS_FRONTEND_INIT_H
 
@@ -19,18 +19,15 @@
  * only if /dev/fuse was opened with CAP_SYS_ADMIN. */
 #define INIT_HAS_SYNCFS (UINT64_C(1) << 44)
 
+constexpr uint32_t INIT_MINOR = 38; /* the version of the protocol that paxfs speaks */
+
 struct fuse_buf;
-struct fuse_init_out;
-struct iovec;
 
 /* Constant once the reply is sent. */
 struct kernel_features {
     struct takeover_init *kept; /* NULL: no daemon will follow this one */
     enum uring_probe uring_probe;
-    bool is_takeover;
     _Atomic bool has_reply;
-    bool has_same_reply;   /* in all that init_can_continue() compares */
-    uint64_t added_flags;  /* of the reply, which libfuse leaves out */
     bool setxattr_ext;     /* SETXATTR has fields that libfuse does not read */
     bool can_repeat;       /* FUSE_NOTIFY_RESEND (Linux 6.9) */
     bool counts_evictions; /* a reply for an inode evicted since the request is not cached (6.14) */
@@ -41,11 +38,10 @@ struct kernel_features {
     bool guards_uring;     /* fs/fuse/system/io_uring.h applies */
 };
 
-/* Records the features that @request offers, and saves it for the next daemon. */
-void init_on_request(struct kernel_features *k, const struct fuse_buf *request);
-/* Whether a daemon whose reply is @own can serve the mount that was negotiated in @kept. */
-bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_out *own);
-/* Completes, and saves or compares, the reply. True: the kernel has it from a previous daemon. */
-bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count);
+/* Records the features that @request offers, saves it and its reply for the next daemon, and writes
+ * the reply to the device @fd. */
+void init_reply(struct kernel_features *k, int fd, const struct fuse_buf *request);
+/* Records the features of the saved request. False: this daemon cannot serve that mount. */
+[[nodiscard]] bool init_resume(struct kernel_features *k);
 
 #endif

@@ -2,9 +2,6 @@
 #ifndef FS_FRONTEND_INTERNAL_H
 #define FS_FRONTEND_INTERNAL_H
 
-#define FUSE_USE_VERSION 314
-#include <fuse_lowlevel.h>
-
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -29,6 +26,7 @@
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/frontend_init.h"
+#include "fs/fuse/frontend_requests.h"
 #include "base/scoped_lock.h"
 
 struct call;
@@ -214,6 +212,8 @@ struct frontend {
     void (*free)(struct frontend *f);
 
     struct fuse_session *session;
+    struct fuse_lowlevel_ops handlers; /* fs/fuse/session/library.h */
+    struct served_requests served;
     uint32_t device_minor; /* of the mount's st_dev; names it in sysfs */
     _Atomic bool stopping;
     _Atomic bool unmounted; /* the node has been told */

@@ -10,7 +10,6 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
-#include "fs/fuse/frontend_device.h"
 #include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/service.h"
@@ -251,7 +250,7 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     enum descriptor_mode mode = mode_of_open(fuse, flags, facts_of_file(f, attr));
     file.direct_io = mode != DESCRIPTOR_CACHED;
     if (mode == DESCRIPTOR_PARALLEL)
-        device_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
+        requests_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);

@@ -15,9 +15,9 @@
 
 static bool is_always_served(uint32_t opcode)
 {
-    return opcode == FUSE_INIT || opcode == FUSE_DESTROY || opcode == FUSE_FORGET ||
-           opcode == FUSE_BATCH_FORGET || opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR ||
-           opcode == FUSE_INTERRUPT || opcode == FUSE_NOTIFY_REPLY;
+    return opcode == FUSE_DESTROY || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET ||
+           opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR || opcode == FUSE_INTERRUPT ||
+           opcode == FUSE_NOTIFY_REPLY;
 }
 
 /* If write-behind loses a change whose call has returned, programs on this host believe in a state
@@ -79,14 +79,17 @@ int dispatch_next(struct worker *w)
     struct frontend *f = w->frontend;
     const struct frontend_backend *backend = &f->config.backend;
     closes_pass(w);
-    int rc = fuse_session_receive_buf(f->session, &w->buffer);
+    int rc = device_read(f->config.fuse_fd, &w->buffer);
     if (rc <= 0)
         return rc;
     struct fuse_in_header *in = w->buffer.mem;
-    bool is_init = !atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed);
-    if (is_init)
-        init_on_request(&f->kernel, &w->buffer);
     atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
+    if (in->opcode == FUSE_INIT) {
+        init_reply(&f->kernel, f->config.fuse_fd, &w->buffer);
+        device_raise_readahead(f->device_minor);
+        return rc;
+    }
+    requests_on_read(f, in);
     linger_on_request(&f->linger, in);
     w->diverted = route(w);
     w->opcode = in->opcode;
@@ -94,8 +97,7 @@ int dispatch_next(struct worker *w)
         in->opcode = FUSE_ACCESS;
     backend->serving(backend->context, true);
     fuse_session_process_buf(f->session, &w->buffer);
+    requests_on_processed(f, ENOSYS);
     backend->serving(backend->context, false);
-    if (is_init)
-        device_raise_readahead(f->device_minor);
     return rc;
 }

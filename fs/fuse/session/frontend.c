@@ -2,8 +2,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -35,14 +33,13 @@
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
 #include "fs/fuse/session/fallback.h"
+#include "fs/fuse/session/library.h"
 #include "fs/fuse/session/outage.h"
 #include "fs/fuse/session/overdue.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/sqlite/locks.h"
 #include "fs/fuse/sqlite/turns.h"
 
-/* Requests the kernel may have out without a caller waiting for each. */
-#define BACKGROUND_MAX 256
 #define STOP_WAIT_MS 1000 /* for threads that hang in the kernel or in the node */
 #define CALL_BITS    48   /* of the kernel's numbers for the calls of one mount */
 #define STOP_WAKE_MS 10   /* between two wake-ups of a worker that reads the device */
@@ -77,8 +74,9 @@ static void frontend_free(struct frontend *f)
     open_files_free(f->open_files);
     overlaps_deinit(&f->caches.overlaps);
     lost_pages_deinit(&f->lost_pages);
-    if (!f->inodes.session) /* otherwise the session has closed it */
+    if (!f->session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
+    pthread_mutex_destroy(&f->served.lock);
     pthread_mutex_destroy(&f->calls.lock);
     pthread_mutex_destroy(&f->lock_queue.lock);
     pthread_mutex_destroy(&f->database_names.lock);
@@ -93,55 +91,25 @@ static void frontend_free(struct frontend *f)
 
 /* ---- session ---- */
 
-static void on_init(void *context, struct fuse_conn_info *connection)
+static void on_releasedir(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *dir)
 {
-    (void)context;
-    connection->want |= connection->capable &
-                        (FUSE_CAP_ASYNC_READ | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_READDIRPLUS |
-                         FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_EXPORT_SUPPORT |
-                         FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
-    /* Without ATOMIC_O_TRUNC the kernel truncates by a SETATTR of its own after the open: a change
-     * like any other. HANDLE_KILLPRIV would leave suid to us where the caller's capabilities are
-     * not known. ASYNC_DIO sends the pieces of one large append all at once, and reports the whole
-     * append as failed if one piece fails (docs/internals/kernel-cache.md). */
-    connection->want &=
-        ~(unsigned)(FUSE_CAP_ASYNC_DIO | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_HANDLE_KILLPRIV |
-                    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_IOCTL_DIR | FUSE_CAP_SPLICE_READ |
-                    FUSE_CAP_SPLICE_WRITE);
-    connection->max_write = WRITE_SIZE_MAX;
-    connection->max_background = BACKGROUND_MAX;
-    connection->congestion_threshold = BACKGROUND_MAX * 3 / 4;
-}
-
-__attribute__((format(printf, 2, 0)))
-static void log_of_libfuse(enum fuse_log_level level, const char *format, va_list arguments)
-{
-    char text[256];
-    vsnprintf(text, sizeof(text), format, arguments);
-    text[strcspn(text, "\n")] = '\0';
-    log_event(level <= FUSE_LOG_WARNING ? LOG_WARN : LOG_DEBUG, "event=libfuse text=\"%s\"", text);
+    (void)ino, (void)dir;
+    fuse_reply_err(fuse, 0);
 }
 
 static int session_new(struct frontend *f)
 {
-    struct fuse_lowlevel_ops ops = {.init = on_init, .retrieve_reply = kernel_on_retrieved};
-    frontend_read_ops(&ops);
-    frontend_readdir_ops(&ops);
-    frontend_xattr_ops(&ops);
-    frontend_change_ops(&ops);
-    frontend_sync_ops(&ops);
-    frontend_lock_ops(&ops);
-    ops.access = dispatch_diverted;
-    char *arguments[] = {(char *)"paxfs", NULL};
-    struct fuse_args args = FUSE_ARGS_INIT(1, arguments);
-    fuse_set_log_func(log_of_libfuse);
-    f->session = fuse_session_new(&args, &ops, sizeof(ops), f);
-    fuse_opt_free_args(&args);
-    if (!f->session)
-        return -ENOMEM;
-    int rc = fuse_session_custom_io(f->session, &device_io, f->config.fuse_fd);
-    f->inodes.session = rc == 0 ? f->session : NULL;
-    return rc;
+    struct fuse_lowlevel_ops *ops = &f->handlers;
+    frontend_read_ops(ops);
+    frontend_readdir_ops(ops);
+    frontend_xattr_ops(ops);
+    frontend_change_ops(ops);
+    frontend_sync_ops(ops);
+    frontend_lock_ops(ops);
+    ops->releasedir = on_releasedir;
+    ops->retrieve_reply = kernel_on_retrieved;
+    ops->access = dispatch_diverted;
+    return library_begin(f);
 }
 
 /* ---- threads ---- */
@@ -181,7 +149,7 @@ static void *worker_main(void *context)
         rc = dispatch_next(w);
         if (rc > 0 && w != &f->workers[0] && linger_stand_by(&f->linger))
             continue;
-        if (rc > 0 && device_has_answered()) /* else the node needs the processor, for that call */
+        if (rc > 0 && requests_have_replied()) /* else the node needs the processor, for that call */
             (void)linger_at(&f->linger, f->config.fuse_fd);
     }
     tell_unmounted(f, rc);
@@ -278,7 +246,6 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     }
     f->config = *config;
     f->kernel.kept = config->kept ? &config->kept->init : NULL;
-    f->kernel.is_takeover = config->resumes;
     f->kernel.uring_probe = config->uring_probe;
     struct utsname system;
     f->kernel.forgets_names =
@@ -293,6 +260,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     atomic_init(&f->refs, 1);
     f->free = frontend_free;
     pthread_mutex_init(&f->snapshot_use.lock, NULL);
+    pthread_mutex_init(&f->served.lock, NULL);
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
     lock_order_set(&f->closes.lock, LOCK_CLOSES);
@@ -485,7 +453,7 @@ bool frontend_stop(struct frontend *f)
             pthread_detach(f->workers[i].thread);
     }
     /* Requests that the node still has keep @f alive, but not the mount. */
-    device_blind(f->config.fuse_fd);
+    (void)device_blind(f->config.fuse_fd);
     inode_refs_end(f->config.inodes, f->mount);
     frontend_unref(f);
     return all_ended;

@@ -19,15 +19,7 @@
 
 int resume_session(struct frontend *f)
 {
-    struct takeover_init *init = &f->config.kept->init;
-    uint8_t asked[KEPT_INIT_MAX];
-    if (!init->is_whole || init->asked_size > sizeof asked)
-        return -EPROTO;
-    memcpy(asked, init->asked, init->asked_size);
-    struct fuse_buf request = {.mem = asked, .size = init->asked_size};
-    init_on_request(&f->kernel, &request);
-    fuse_session_process_buf(f->session, &request);
-    if (!f->kernel.has_same_reply)
+    if (!init_resume(&f->kernel))
         return -EPROTO;
     bool is_quiet = atomic_exchange(&f->config.kept->is_quiet, false);
     /* A resend has no effect if no request is open, so only older kernels rely on is_quiet. */

@@ -116,6 +116,17 @@ def the_map_is_found_beside_a_mapped_file_with_the_same_inode_number(c):
         run("umount", "-l", state, other)
 
 
+@test(up=False, nodes=1)
+def a_libfuse_without_custom_io_mounts_and_keeps_the_mount_in_a_restart(c):
+    up(c, system(c, no_custom_io=1))
+    check(os.path.ismount(c.mnt(1)), "nothing is mounted")
+    with open(c.mnt(1, "file"), "w+b", buffering=0) as f:
+        f.write(b"before ")
+        run(PAXFS, "restart", "--state", c.state(1))
+        f.write(b"after")
+        check(os.pread(f.fileno(), 99, 0) == b"before after", "the open file has lost data")
+
+
 def kernel_findings(c, k):
     output = run(PAXFS, "doctor", "--state", c.state(k), expect=None).output
     lines = [line for line in output.splitlines() if line.split()[1:2] == ["kernel"]]

@@ -13,6 +13,7 @@
  *   PAXFS_TEST_NO_MINCORE  mincore() fails, as under a system call filter.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
  *                          is unread, so it does not wait for that lookup.
+ *   PAXFS_TEST_NO_CUSTOM_IO  fuse_session_custom_io() fails, as since libfuse 3.18.3.
  *   PAXFS_TEST_NO_X25519   If 1, OpenSSL finds no provider of X25519, as in FIPS mode.
  *   PAXFS_TEST_NO_P256     If 1, it finds none of P-256 and the other NIST curves. */
 #ifndef _GNU_SOURCE
@@ -179,6 +180,13 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
             opened->open_flags |= FOPEN_NONSEEKABLE;
     }
     return REAL(writev)(fd, iovec, count);
+}
+
+int fuse_session_custom_io(void *session, const void *io, int fd);
+int fuse_session_custom_io(void *session, const void *io, int fd)
+{
+    return number_in("PAXFS_TEST_NO_CUSTOM_IO") ? -ENOTSUP
+                                                : REAL(fuse_session_custom_io)(session, io, fd);
 }
 
 EVP_KEYMGMT *EVP_KEYMGMT_fetch(OSSL_LIB_CTX *ctx, const char *algorithm, const char *properties)

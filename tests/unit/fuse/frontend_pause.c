@@ -121,6 +121,18 @@ Test(frontend_pause, ignores_requests_that_need_no_reply)
     await_quiet();
 }
 
+Test(frontend_pause, does_not_wait_for_a_request_that_libfuse_has_refused)
+{
+    uint64_t zeros[8] = {0};
+    send_request(FUSE_POLL, 6, zeros, sizeof(struct fuse_poll_in));
+    expect_reply(6, -ENOSYS);
+    send_request(4000, 8, zeros, sizeof zeros); /* of a future kernel */
+    expect_reply(8, -ENOSYS);
+    send_request(FUSE_RELEASEDIR, 10, zeros, sizeof(struct fuse_release_in));
+    expect_reply(10, 0);
+    await_quiet();
+}
+
 Test(frontend_pause, does_not_wait_for_a_queued_lock)
 {
     struct fs_command create = {
