@@ -20,8 +20,6 @@
 #include "rpc/address.h"
 
 enum {
-    CONNECTIONS_MAX = 64,
-    CONNECTION_BYTES = 16 * 1024, /* of each: its request, and pieces of the answer */
     BACKLOG = 16,
     PATIENCE_S = 30, /* a connection without an answer for so long ends, even if bytes trickle */
 };
@@ -42,7 +40,7 @@ struct http {
     uv_poll_t poll;
     uv_timer_t timer;
     uint32_t handles; /* how many of `poll` and `timer` are not yet closed */
-    struct connection connections[CONNECTIONS_MAX];
+    struct connection connections[HTTP_CONNECTIONS_MAX];
 };
 
 /* ---- the address ---- */
@@ -210,7 +208,7 @@ static void on_connection(void *context, struct MHD_Connection *c, void **slot,
     }
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD);
-    for (uint32_t i = 0; info && !*slot && i < CONNECTIONS_MAX; i++) {
+    for (uint32_t i = 0; info && !*slot && i < HTTP_CONNECTIONS_MAX; i++) {
         if (h->connections[i].http)
             continue;
         h->connections[i] =
@@ -234,7 +232,7 @@ static void on_answered(void *context, struct MHD_Connection *c, void **seen,
 static void end_slow(struct http *h)
 {
     uint64_t now = clock_now_ns();
-    for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
+    for (uint32_t i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
         const struct connection *c = &h->connections[i];
         if (c->http && now - c->since_ns > PATIENCE_S * NS_PER_S)
             shutdown(c->fd, SHUT_RDWR);
@@ -294,7 +292,7 @@ static int start(struct http *h, uv_loop_t *loop, int fd)
     h->daemon = MHD_start_daemon(
         MHD_USE_EPOLL | MHD_USE_ERROR_LOG, 0, NULL, NULL, on_request, h, MHD_OPTION_EXTERNAL_LOGGER,
         on_message, NULL, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES,
+        (unsigned)HTTP_CONNECTIONS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HTTP_CONNECTION_BYTES,
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)PATIENCE_S, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, h, MHD_OPTION_NOTIFY_COMPLETED, on_answered, h,
         MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);

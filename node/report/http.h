@@ -15,6 +15,11 @@
 
 #include "node/host/host.h"
 
+enum {
+    HTTP_CONNECTIONS_MAX = 64,
+    HTTP_CONNECTION_BYTES = 16 * 1024, /* of each: its request, and pieces of the answer */
+};
+
 struct route {
     const char *path, *type;
     /* Writes the answer to @out; returns its HTTP status. */
