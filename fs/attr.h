@@ -27,13 +27,19 @@ static inline bool fs_attr_is_sparse(const struct fs_attr *a)
     return S_ISREG(a->mode) && a->blocks * 512 < a->size;
 }
 
+/* The atime is at least a day old. */
+static inline bool fs_attr_atime_is_old(const struct fs_attr *a, uint64_t now_ns)
+{
+    const int64_t day_ns = INT64_C(86400) * 1000000000;
+    return (int64_t)a->atime_ns <= (int64_t)now_ns - day_ns;
+}
+
 /* relatime: the atime is no later than the last change, or a day old. */
 static inline bool fs_attr_atime_is_due(const struct fs_attr *a, uint64_t now_ns)
 {
-    const int64_t day_ns = INT64_C(86400) * 1000000000;
     int64_t atime = (int64_t)a->atime_ns;
     return atime <= (int64_t)a->mtime_ns || atime <= (int64_t)a->ctime_ns ||
-           atime <= (int64_t)now_ns - day_ns;
+           fs_attr_atime_is_old(a, now_ns);
 }
 
 #endif

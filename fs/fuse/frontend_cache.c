@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/log.h"
+#include "fs/fuse/access_times.h"
 #include "fs/store/acl.h"
 
 /* The kernel creates the inode of a LOOKUP reply when the requesting process runs again. */
@@ -63,6 +64,8 @@ struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_n
         return life;
     if (fs_attr_is_sparse(attr) && pages_may_be_dirty(f->caches.pages, attr->ino))
         return life; /* st_blocks can change without a request */
+    if (!op->is_for_read && access_times_await_read(f, attr))
+        return life;
     /* An invalidation by name would miss an inode that also has an unrecorded name. */
     if (S_ISDIR(attr->mode) ? has_alias(f, attr->ino) : attr->nlink != 1)
         return life;

@@ -174,6 +174,18 @@ struct pid_locks {
     uint64_t marked_ns; /* when the thread added the latest mark */
 };
 
+/* fs/fuse/access_times.h */
+struct access_times {
+    pthread_mutex_t lock;
+    struct file_use *uses; /* by inode number, oldest first */
+    uint64_t next_ns;      /* no use is due earlier */
+    /* The loop thread sets the rest, and leaves it to `work` while `is_working` is set. */
+    _Atomic bool is_working;
+    struct work work;
+    bool sweeps;
+    uint64_t now_ns, swept_ns;
+};
+
 /* The files of .paxfs (fs/fuse/frontend_pseudo.h). */
 struct pseudo_files {
     uint64_t started_ns; /* wall clock */
@@ -239,6 +251,7 @@ struct frontend {
     struct database_names database_names;
     struct closes closes;
     struct pid_locks pid_locks;
+    struct access_times access_times;
     struct fence_state fencing;
     struct fallback fallback;
     _Atomic uint64_t stale_readers_until_ns;

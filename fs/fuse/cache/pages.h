@@ -88,6 +88,8 @@ bool pages_are_only_mapped(struct page_table *t, uint64_t ino);
 void pages_on_new_permissions(struct page_table *t, uint64_t ino);
 /* The file has pages, or an open descriptor of it has used the page cache. */
 bool pages_are_used(struct page_table *t, uint64_t ino);
+/* The kernel may have pages of the file. */
+bool pages_exist(struct page_table *t, uint64_t ino);
 /* A mapping may hold modified pages that the store lacks. */
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino);
 /* After pages_on_open() with O_RDWR: the descriptor belongs to @service. */

@@ -115,6 +115,13 @@ bool pages_are_used(struct page_table *t, uint64_t ino)
     return f && f->is_cached;
 }
 
+bool pages_exist(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find(t, ino);
+    return f && has_pages(f);
+}
+
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);

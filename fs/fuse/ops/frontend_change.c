@@ -1,4 +1,5 @@
 /* Operations that change something: encoded, handed to the node, answered when applied. */
+#include "fs/fuse/access_times.h"
 #include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
@@ -609,6 +610,7 @@ static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offs
                refused_pages_fail_read(f, from, from_file->fh, true, command.from_offset, size)) {
         fuse_reply_err(fuse, EIO);
     } else {
+        access_times_on_copy(f, from, from_file->fh);
         submit_copy(fuse, &command);
     }
 }

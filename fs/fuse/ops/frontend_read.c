@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/ops/node_ids.h"
-#include "fs/fuse/tables/inode_reports.h"
+#include "fs/fuse/access_times.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pages.h"
@@ -100,8 +100,10 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
 {
-    frontend_cache_on_reply(fuse_req_userdata(op->fuse), fuse_req_ctx(op->fuse)->pid,
-                            &found->u.attr);
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    if (op->is_for_read && !op->is_stale)
+        access_times_on_getattr(f, &found->u.attr, op->through);
+    frontend_cache_on_reply(f, fuse_req_ctx(op->fuse)->pid, &found->u.attr);
     reply_attr(op->fuse, &found->u.attr, found->life.attributes_ns, op->is_statx);
 }
 
@@ -153,6 +155,8 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
+    if (!file.direct_io && file.keep_cache && !op->is_stale)
+        access_times_on_open(f, &found->u.attr, op->open_flags);
     if (fuse_reply_open(op->fuse, &file) < 0)
         close_file(f, op->ino, file.fh, op->open_flags);
 }
@@ -177,10 +181,14 @@ static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file
 static void look_at_link(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     found->error = file_data_read_link(reader, op->ino, found);
+    if (found->error == 0)
+        found->error = store_getattr(reader, op->ino, &found->u.data.attr);
 }
 
 static void reply_link(const struct read_op *op, const struct found *found)
 {
+    if (!op->is_stale && !(op->open_flags & O_NOATIME))
+        access_times_on_read(fuse_req_userdata(op->fuse), &found->u.data.attr);
     fuse_reply_buf(op->fuse, found->u.data.pieces[0].iov_base, found->u.data.pieces[0].iov_len);
 }
 
@@ -229,10 +237,10 @@ static void reply_data(const struct read_op *op, const struct found *found)
     }
     if (f->kernel.guards_uring && op->handle && size > op->offset && size < end)
         uring_on_short_read(&f->uring_guard, op->handle, op->offset, end - size);
+    if (!op->is_stale && !(op->open_flags & O_NOATIME))
+        access_times_on_read(f, &found->u.data.attr);
     if (!shared_pages_hold_read(op, pieces, found->u.data.count))
         send_data(op->fuse, pieces, found->u.data.count);
-    if (f->config.atimes && !op->is_stale && !(op->open_flags & O_NOATIME))
-        inode_reports_on_read(f->config.atimes, &found->u.data.attr);
 }
 
 static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,

@@ -13,6 +13,7 @@
 #include "base/lock_order.h"
 #include "base/log.h"
 #include "base/wait.h"
+#include "fs/fuse/access_times.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -67,6 +68,7 @@ static void frontend_free(struct frontend *f)
     pages_free(f->caches.pages);
     if (!f->config.shrunk_files)
         free(f->caches.shrunk);
+    access_times_deinit(f);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
     stream_files_deinit(&f->stream_files);
@@ -260,6 +262,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     atomic_init(&f->refs, 1);
     f->free = frontend_free;
     pthread_mutex_init(&f->snapshot_use.lock, NULL);
+    pthread_mutex_init(&f->access_times.lock, NULL);
     pthread_mutex_init(&f->served.lock, NULL);
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
@@ -452,6 +455,7 @@ bool frontend_stop(struct frontend *f)
         else /* one that hangs keeps its reference to @f */
             pthread_detach(f->workers[i].thread);
     }
+    access_times_stop(f);
     /* Requests that the node still has keep @f alive, but not the mount. */
     (void)device_blind(f->config.fuse_fd);
     inode_refs_end(f->config.inodes, f->mount);
@@ -582,6 +586,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     sqlite_turns_tick(f);
     pid_locks_tick(f);
     closes_tick(f);
+    access_times_tick(f, now_ns);
     if (fencing_tick(f))
         frontend_on_stopped(f);
 }

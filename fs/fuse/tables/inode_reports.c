@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/clock.h"
 #include "base/cursor.h"
 #include "base/log.h"
+#include "base/scoped_lock.h"
 
 enum {
     WORDS_MAX = 4096,                                 /* in the list of one command */
@@ -22,33 +22,30 @@ void inode_reports_on_change(struct inode_reports *r, const struct fs_change *ch
         log_event(LOG_WARN, "event=forget_dropped ino=%lu error=%d", change->ino, -ENOMEM);
 }
 
-void inode_reports_on_read(struct inode_reports *r, const struct fs_attr *attr)
+bool inode_reports_add_read(struct inode_reports *r, uint64_t ino, uint64_t mtime_ns)
 {
-    if (!fs_attr_atime_is_due(attr, clock_wall_ns()))
-        return; /* apply checks this with the slot's time; checking here saves the command */
-    size_t place = attr->ino % INODE_REPORTS_READS;
-    atomic_store(&r->reads[place].mtime_ns, attr->mtime_ns);
-    atomic_store(&r->reads[place].ino, attr->ino);
-    atomic_store(&r->has_reads, true);
+    LOCK_UNTIL_RETURN(r);
+    if (r->read_count == INODE_REPORTS_READS)
+        return false;
+    r->reads[r->read_count].ino = ino;
+    r->reads[r->read_count++].mtime_ns = mtime_ns;
+    return true;
 }
 
 static size_t take_reads(struct inode_reports *r, uint64_t words[WORDS_MAX])
 {
     size_t count = 0;
-    if (!atomic_exchange(&r->has_reads, false))
-        return 0;
-    for (size_t i = 0; i < INODE_REPORTS_READS; i++) {
-        uint64_t ino = atomic_exchange(&r->reads[i].ino, 0);
-        if (ino == 0)
-            continue;
-        words[count++] = ino;
-        words[count++] = atomic_load(&r->reads[i].mtime_ns);
+    LOCK_UNTIL_RETURN(r);
+    for (size_t i = 0; i < r->read_count; i++) {
+        words[count++] = r->reads[i].ino;
+        words[count++] = r->reads[i].mtime_ns;
     }
+    r->read_count = 0;
     return count;
 }
 
-/* A failed command is not repeated. The session then ends, which releases its orphans, and the next
- * read of a file is reported again. */
+/* A failed command is not repeated here. The session then ends, which releases its orphans, and
+ * fs/fuse/access_times.h reports its files again. */
 static void on_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct inode_report *report = container_of(request, struct inode_report, request);

@@ -5,19 +5,18 @@
  * FS_FORGET releases the orphans that inode_refs has gathered. It is sent even while nothing is
  * mounted, because an orphan waits for every host that has a session.
  *
- * FS_READ lists the files that were read since the last tick, if relatime would update their atime:
- * it is no later than their last change, or a day old. If two files share a place in the table, the
- * displaced one is reported after its next read. Reads from the page cache are not seen. */
+ * FS_READ lists the files that were read, for their atime (fs/fuse/access_times.h). */
 #ifndef FS_INODE_REPORTS_H
 #define FS_INODE_REPORTS_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/request.h"
 #include "fs/store/store.h"
 
-enum { INODE_REPORTS_READS = 1024 }; /* the maximum number of files in one FS_READ */
+enum { INODE_REPORTS_READS = 2048 }; /* the maximum number of files in one FS_READ */
 
 /* Set the first three fields and zero the rest. It must outlive every request that it submits. */
 struct inode_reports {
@@ -30,16 +29,17 @@ struct inode_reports {
         enum fs_op op;
         struct request request;
     } forgets[2], read;
+    pthread_mutex_t lock; /* of the reads */
+    size_t read_count;
     struct {
-        _Atomic uint64_t ino, mtime_ns; /* mtime_ns is set first; a mixed pair delays the atime */
-    } reads[INODE_REPORTS_READS];       /* indexed by inode number; ino 0: none */
-    _Atomic bool has_reads;             /* set after an ino, and cleared before the table is read */
+        uint64_t ino, mtime_ns;
+    } reads[INODE_REPORTS_READS];
 };
 
 /* Store thread, after the commit. Only FS_ORPHANED and FS_ADOPTED have an effect. */
 void inode_reports_on_change(struct inode_reports *r, const struct fs_change *change);
-/* The file with the attributes @attr was read. Any thread; does not wait. */
-void inode_reports_on_read(struct inode_reports *r, const struct fs_attr *attr);
+/* Adds the file @ino, which had @mtime_ns, to the next FS_READ. False: that is full. Any thread. */
+[[nodiscard]] bool inode_reports_add_read(struct inode_reports *r, uint64_t ino, uint64_t mtime_ns);
 /* An FS_FORGET is in flight. */
 bool inode_reports_are_releasing(const struct inode_reports *r);
 /* Call about ten times a second, always from the same thread. */

@@ -27,6 +27,7 @@ struct open_file {
     uint64_t slot; /* it precedes the slot of a CREATE */
     enum open_use use;
     bool is_write_only; /* false if a previous daemon has opened it */
+    bool leaves_atime;  /* likewise */
     uint32_t entry;     /* in `memory` */
 };
 
@@ -34,7 +35,7 @@ struct open_inode {
     UT_hash_handle hh;
     uint64_t ino;
     uint32_t counts[USE_COUNT];
-    uint32_t write_only_count;
+    uint32_t write_only_count, reader_count;
 };
 
 struct open_files {
@@ -108,6 +109,7 @@ static struct open_file *begin_use(struct open_files *t, const struct open_file 
     }
     inode->counts[fields->use]++;
     inode->write_only_count += fields->is_write_only;
+    inode->reader_count += !fields->leaves_atime;
     struct open_file *file = malloc(sizeof *file);
     ASSERT(file);
     *file = *fields;
@@ -120,6 +122,7 @@ static void end_use(struct open_files *t, struct open_file **table, struct open_
     ASSERT(inode);
     inode->counts[file->use]--;
     inode->write_only_count -= file->is_write_only;
+    inode->reader_count -= !file->leaves_atime;
     if (!inode->counts[USE_READ] && !inode->counts[USE_WRITE] && !inode->counts[USE_EXECUTE]) {
         HASH_DEL(t->inodes, inode);
         free(inode);
@@ -216,7 +219,8 @@ static void on_open(struct open_files *t, const struct fuse_in_header *in, uint6
                                      .request = in->unique & ~RESENT,
                                      .slot = in->unique & RESENT ? 0 : applied,
                                      .use = use_of(body->flags),
-                                     .is_write_only = (body->flags & O_ACCMODE) == O_WRONLY};
+                                     .is_write_only = (body->flags & O_ACCMODE) == O_WRONLY,
+                                     .leaves_atime = !open_flags_advance_atime((int)body->flags)};
     LOCK_UNTIL_RETURN(t);
     if (in->unique & RESENT)
         forget_reply(t, fields.request);
@@ -315,6 +319,31 @@ bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use)
     LOCK_UNTIL_RETURN(t);
     const struct open_inode *inode = find_inode(t, ino);
     return inode && inode->counts[use] > 0;
+}
+
+bool open_files_is_reader(struct open_files *t, uint64_t ino, uint64_t handle)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct open_file *file = find_open(t, &(struct open_key){ino, handle});
+    return file && !file->leaves_atime;
+}
+
+bool open_files_have_reader(struct open_files *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct open_inode *inode = find_inode(t, ino);
+    return inode && inode->reader_count > 0;
+}
+
+uint64_t *open_files_list_read(struct open_files *t, size_t *count)
+{
+    LOCK_UNTIL_RETURN(t);
+    uint64_t *inos = calloc(HASH_COUNT(t->inodes) + 1, sizeof *inos);
+    *count = 0;
+    for (const struct open_inode *inode = t->inodes; inos && inode; inode = inode->hh.next)
+        if (inode->reader_count > 0 && inode->ino != 0 && !(inode->ino & NODE_SNAPSHOT))
+            inos[(*count)++] = inode->ino;
+    return inos;
 }
 
 bool open_files_may_map(struct open_files *t, uint64_t ino)

@@ -1,5 +1,5 @@
 /* fs/fuse/tables/open_files.h: the open files of a mount, for close events
- * (docs/internals/inotify.md).
+ * (docs/internals/inotify.md) and access times.
  *
  * A file counts as open from its OPEN request until its RELEASE, which the kernel sends after the
  * last descriptor and the last mapping have gone. The table follows the messages of the device,
@@ -8,6 +8,7 @@
 #ifndef FS_FUSE_TABLES_OPEN_FILES_H
 #define FS_FUSE_TABLES_OPEN_FILES_H
 
+#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <sys/uio.h>
@@ -17,6 +18,13 @@
 enum { OPEN_FILES_SAVED_MAX = 1 << 20 };
 
 enum open_use { USE_READ, USE_WRITE, USE_EXECUTE, USE_COUNT };
+
+/* A descriptor with these flags is a *reader*. So is every one that a previous daemon has opened.
+ */
+static inline bool open_flags_advance_atime(int flags)
+{
+    return (flags & O_ACCMODE) != O_WRONLY && !(flags & O_NOATIME);
+}
 
 /* The part of the takeover state. Only the pages below `end` use memory. */
 struct open_files_memory {
@@ -42,6 +50,10 @@ void open_files_on_request(struct open_files *t, const struct fuse_in_header *in
 void open_files_on_reply(struct open_files *t, const struct iovec *reply, int count);
 
 bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use);
+bool open_files_is_reader(struct open_files *t, uint64_t ino, uint64_t handle);
+bool open_files_have_reader(struct open_files *t, uint64_t ino);
+/* Returns the *@count inodes that have a reader, or none without memory. The caller frees them. */
+uint64_t *open_files_list_read(struct open_files *t, size_t *count);
 /* @ino may have an O_RDWR descriptor, which a writable shared mapping needs. */
 bool open_files_may_map(struct open_files *t, uint64_t ino);
 /* The previous daemon could not save all open files. */
