@@ -6,7 +6,7 @@ from harness import REPOSITORY, check, run, scratch_directory, test, wait_until
 from machines import bare_network, run_on_all, writing
 from packages import archive, archive_path, unpack
 
-LAST = "7a7c5e63"
+LAST = "64ef75f8"
 QEMU = "qemu-aarch64 -cpu cortex-a72 -R 64G" # see tests/arm64
 # An emulated program cannot execute another one without a change to the machine's binfmt_misc, so native programs
 # start the arm64 daemon. Its state directory has no unit, because the unit's limits would stop qemu.

@@ -7,6 +7,7 @@ import concurrent.futures, contextlib, json, os, re, shutil
 import hosts
 from harness import REPOSITORY, Failed, check, note, run, scratch_directory, skip, test
 from packages import archive_path, released_archive
+from releases import LAST
 from standby import COMMANDS_OF_1_0_0, add_service, roles, separate
 from virtual_machine import VirtualMachine
 
@@ -56,7 +57,7 @@ def three_machines(c):
         skip("only Debian 12 has Linux 6.1")
     run(os.path.join(REPOSITORY, "tests/kernels/prepare"), "12", "package", "root", timeout=720)
     run(os.path.join(REPOSITORY, "scripts/package"), "static", timeout=720)
-    released, files = released_archive(), os.path.join(REPOSITORY, "build/kernels/debian-12")
+    released, files = released_archive(LAST), os.path.join(REPOSITORY, "build/kernels/debian-12")
     with hosts.Network(c, 0) as net, contextlib.ExitStack() as stack:
         machines = [stack.enter_context(VirtualMachine(net, files, scratch_directory(), number, can_reboot=True))
                     for number in (1, 2, 3)]

@@ -3,7 +3,6 @@ import contextlib, glob, os, subprocess
 
 from harness import REPOSITORY, check, run, scratch_directory
 from machines import bare_network
-from releases import LAST
 
 
 def output(*command, **more):
@@ -37,9 +36,9 @@ def archive(_):
     return contextlib.nullcontext(archive_path())
 
 
-def released_archive():
-    """The archive of the last release, as the scripts of that release build it."""
-    return run(os.path.join(REPOSITORY, "tests/packaging/released-archive"), LAST, timeout=1200).output.splitlines()[-1]
+def released_archive(commit):
+    """The archive of a release, as the scripts of that release build it."""
+    return run(os.path.join(REPOSITORY, "tests/packaging/released-archive"), commit, timeout=1200).output.splitlines()[-1]
 
 
 def unpack(machine, archive, name="archive"):

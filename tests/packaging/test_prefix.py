@@ -5,6 +5,7 @@ from failover_recipes import code_blocks
 from harness import check, test, wait_until
 from machines import bare_network, form_cluster
 from packages import archive_path, released_archive, unpack
+from releases import LAST_OF_15
 from standby import COMMANDS_OF_1_0_0, add_service, roles, separate
 
 DANGLING = "find /etc/systemd /usr/bin /usr/sbin /usr/share/paxfs /usr/share/doc/paxfs -xtype l 2>&- | sort"
@@ -78,7 +79,7 @@ def with_a_read_only_usr_a_new_link_into_the_prefix_works_at_boot(machine):
 
 @test(needs=host, limit=1800)
 def an_upgrade_repairs_the_links_of_version_1_0_0(machine):
-    unpack(machine, released_archive(), "released")
+    unpack(machine, released_archive(LAST_OF_15), "released")
     separate(machine, "/opt")
     machine.run("released/install --prefix /opt/paxfs")
     form_cluster([machine])

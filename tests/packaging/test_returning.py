@@ -2,6 +2,7 @@
 from harness import check, test, wait_until
 from machines import run_on_all
 from packages import archive_path, network, package, released_archive, unpack
+from releases import LAST_OF_15
 from returning import cluster, succeeds, warns
 
 # Only the existing connections continue to work.
@@ -153,6 +154,6 @@ def a_read_only_state_directory_does_not_fail_the_removal_of_the_package(package
 def a_mount_that_is_not_in_fstab_returns_after_the_removal_of_version_1_0_0(package):
     with network(1, package) as (machine,):
         unpack(machine, archive_path())
-        unpack(machine, released_archive(), "released")
+        unpack(machine, released_archive(LAST_OF_15), "released")
         machine.run("released/install && paxfs init && paxfs mount /srv/shared && echo kept >/srv/shared/file")
         succeeds(machine, "paxfs-uninstall && archive/install && grep kept /srv/shared/file")

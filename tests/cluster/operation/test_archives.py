@@ -17,8 +17,8 @@ from kernels import kernel
 from light_member import CHUNK, LIGHT
 from outages import paxfs
 from page_cache import is_cached
-from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, SIXTEENTH, THIRTEENTH, TWELFTH,
-                      check_no_quarantine, extract, finish, level)
+from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, LAST_OF_15, SIXTEENTH, THIRTEENTH,
+                      TWELFTH, check_no_quarantine, extract, finish, level)
 from state_copies import life
 from volumes import Service, data, files, write
 
@@ -420,9 +420,9 @@ def open_arbiter(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     check_no_store_was_replaced(c)
 
 
-def open_late_changes(c: harness.Cluster, old_level: int) -> None:
+def open_late_changes(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     """n5 applies the late changes of n1 from the logs. n2 has saved early changes, whose mount has ended."""
-    a = Archive(c, "late", old_level, "")
+    a = Archive(c, "late", old_level, commit)
     check_stopped_hosts(a)
     for k in 1, 3:
         a.start_daemon(k)
@@ -508,12 +508,12 @@ def data_stored_by_version_1_0_with_an_arbiter_opens_intact(c: harness.Cluster) 
 
 @test(up=False)
 def data_stored_by_version_1_0_0_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
-    open_records(c, 15, LAST)
+    open_records(c, 15, LAST_OF_15)
 
 
 @test(up=False)
 def data_stored_by_version_1_0_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
-    open_arbiter(c, 15, LAST)
+    open_arbiter(c, 15, LAST_OF_15)
 
 
 @test(up=False)
@@ -529,6 +529,21 @@ def data_stored_by_version_1_1_with_an_arbiter_opens_intact(c: harness.Cluster) 
 @test(nodes=5, up=False)
 def data_stored_by_version_1_1_keeps_the_meaning_of_its_late_changes(c: harness.Cluster) -> None:
     open_late_changes(c, 16)
+
+
+@test(up=False)
+def data_stored_by_version_1_1_0_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 16, LAST)
+
+
+@test(up=False)
+def data_stored_by_version_1_1_0_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 16, LAST)
+
+
+@test(nodes=5, up=False)
+def data_stored_by_version_1_1_0_keeps_the_meaning_of_its_late_changes(c: harness.Cluster) -> None:
+    open_late_changes(c, 16, LAST)
 
 
 @test(nodes=1, up=False)

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness, light_member
 from files import MIB
 from harness import check, run, test, wait_until
-from releases import LAST, LAST_OF_14, LEVEL, finish, level, released_programs
+from releases import LAST_OF_14, LAST_OF_15, LEVEL, finish, level, released_programs
 
 BLOCKED = 3 # it is restarted last, so it does not lead
 DISK_SIZE = 2048 * MIB # a small disk has no room for write-behind
@@ -149,14 +149,14 @@ def a_light_member_finishes_the_upgrade_beside_a_claim(c: harness.Cluster) -> No
 @test(up=False, limit=240)
 def a_host_of_version_1_0_0_that_cannot_promise_delays_only_the_rise(c: harness.Cluster) -> None:
     """`upgrade finish` would ask for the current feature level, so the automatic rise must choose level 15."""
-    older, last = released_programs(c, LAST_OF_14), released_programs(c, LAST)
+    older, newer = released_programs(c, LAST_OF_14), released_programs(c, LAST_OF_15)
     c.give_disk(BLOCKED, DISK_SIZE)
     older.up()
     wait_until(lambda: all(level(c, k) == 14 for k in c.numbers()), 20, "feature level 14")
     with immutable(c.state(BLOCKED, "config")):
         for k in c.numbers():
             c.stop(k)
-            (last if k == BLOCKED else c).start(k)
+            (newer if k == BLOCKED else c).start(k)
         wait_until(lambda: "event=level_not_noted level=15" in c.log(BLOCKED), 20, "the automatic rise has begun")
         await_connections(c)
         beside_a_writer(c, 2, lambda: time.sleep(5))

@@ -9,10 +9,10 @@ import harness, light_member, memory, outages, seeds
 from changes import Changes
 from harness import check, note, run, test, wait_until
 from light_member import CHUNK, LIGHT
-from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTEENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LAST_OF_14, LEVEL, NINTH,
-                      PREVIOUS, RELEASED, SECOND, SEVENTH, SIXTEENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade,
-                      await_write_behind, check_no_quarantine, extract, finish, level, next_programs, released_programs,
-                      up_at_level_14)
+from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTEENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LAST_OF_14, LAST_OF_15,
+                      LEVEL, NINTH, PREVIOUS, RELEASED, SECOND, SEVENTH, SIXTEENTH, SIXTH, THIRTEENTH, TWELFTH, Programs,
+                      Upgrade, await_write_behind, check_no_quarantine, extract, finish, level, next_programs,
+                      released_programs, up_at_level_14)
 from reports import ask
 from unconfirmed import ATTEMPTS, fsync, is_soon
 from writers import Load, check_stall
@@ -141,13 +141,19 @@ def data_stored_by_version_1_0_opens_intact(c: harness.Cluster) -> None:
 
 @test(up=False, alone=False)
 def data_stored_by_version_1_0_0_opens_intact(c: harness.Cluster) -> None:
-    open_stored(c, LAST)
+    open_stored(c, LAST_OF_15)
     check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 
 @test(up=False, alone=False)
 def data_stored_by_version_1_1_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, SIXTEENTH)
+    check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_1_1_0_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, LAST)
     check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 
@@ -220,8 +226,13 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light:
 
 
 @test(up=False)
-def version_1_0_0_is_upgraded_under_load_with_a_light_member(c: harness.Cluster) -> None:
+def version_1_1_0_is_upgraded_under_load_with_a_light_member(c: harness.Cluster) -> None:
     upgrade_one_by_one(c, LAST, "upgrade paxfs on this host", has_light=True)
+
+
+@test(up=False)
+def version_1_0_0_is_upgraded_under_load_with_a_light_member(c: harness.Cluster) -> None:
+    upgrade_one_by_one(c, LAST_OF_15, "upgrade paxfs on this host", has_light=True)
 
 
 @test(up=False)
@@ -421,7 +432,12 @@ def version_0_14_2_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harnes
 
 @test(up=False, alone=False)
 def version_1_0_0_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
-    upgrade_with_light_member(c, LAST, "1.0.0")
+    upgrade_with_light_member(c, LAST_OF_15, "1.0.0")
+
+
+@test(up=False, alone=False)
+def version_1_1_0_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_light_member(c, LAST, "1.1.0")
 
 
 @test(up=False, alone=False)
@@ -543,6 +559,11 @@ def the_json_keys_and_metrics_of_version_0_14_2_still_exist(c: harness.Cluster) 
 
 @test(up=False, alone=False)
 def the_json_keys_and_metrics_of_version_1_0_0_still_exist(c: harness.Cluster) -> None:
+    check_names_with_light_member(c, LAST_OF_15)
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_1_1_0_still_exist(c: harness.Cluster) -> None:
     check_names_with_light_member(c, LAST)
 
 

@@ -6,8 +6,8 @@ import outages
 from csi_driver import Driver
 from files import read
 from harness import PAXFS, check, run, test, wait_until
-from releases import (FIFTH, FOURTEENTH, LAST, LAST_OF_14, NINTH, extract, released_programs, up_at_level_14,
-                      up_with_old_host)
+from releases import (FIFTH, FOURTEENTH, LAST, LAST_OF_14, LAST_OF_15, NINTH, extract, released_programs,
+                      up_at_level_14, up_with_old_host)
 from volumes import QUOTAS_MAX, data, equal, write
 
 
@@ -136,7 +136,7 @@ def check_with_quorum(c, program):
 
 @test(up=False, verify=False)
 def the_commands_of_the_last_release_work_with_the_current_daemon(c):
-    program = up_with_old_host(c, LAST, 15).paxfs # after a rise, no older program opens the state directory
+    program = up_with_old_host(c, LAST, 16).paxfs # after a rise, no older program opens the state directory
     check_with_quorum(c, program)
     check_without_quorum(c, program)
 
@@ -144,6 +144,20 @@ def the_commands_of_the_last_release_work_with_the_current_daemon(c):
 @test(up=False, verify=False)
 def the_current_commands_work_with_a_daemon_of_the_last_release(c):
     released_programs(c, LAST).up()
+    check_with_quorum(c, PAXFS)
+    check_without_quorum(c, PAXFS)
+
+
+@test(up=False, verify=False)
+def the_commands_of_version_1_0_0_work_with_the_current_daemon(c):
+    program = up_with_old_host(c, LAST_OF_15, 15).paxfs
+    check_with_quorum(c, program)
+    check_without_quorum(c, program)
+
+
+@test(up=False, verify=False)
+def the_current_commands_work_with_a_daemon_of_version_1_0_0(c):
+    released_programs(c, LAST_OF_15).up()
     check_with_quorum(c, PAXFS)
     check_without_quorum(c, PAXFS)
 

@@ -8,7 +8,7 @@ from files import KIB, MIB, read
 from harness import BIN, check, test, wait_until
 from host_clusters import by_role, root_of, slow_down
 from hosts import Network
-from releases import LAST, LEVEL, Installation, finish, level, released_programs
+from releases import LAST_OF_15, LEVEL, Installation, finish, level, released_programs
 from services import Services
 from unconfirmed import LEASE_S, Call
 
@@ -106,7 +106,7 @@ def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgrad
         check(not job.is_early(), "a write is early at feature level %d" % level(c, s.victim))
         return c.changes_made(s.victim) > made
 
-    released_programs(c, LAST).up()
+    released_programs(c, LAST_OF_15).up()
     c.with_options("relaxed")
     for k in 1, 2:
         c.stop(k)
@@ -138,7 +138,7 @@ def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgrad
 def a_daemon_of_version_1_0_0_does_not_discard_early_changes(c):
     outages.need_takeover()
     k = early_changes.up(c).follower()
-    old, host = os.path.dirname(released_programs(c, LAST).paxfs), Installation(c, k, BIN)
+    old, host = os.path.dirname(released_programs(c, LAST_OF_15).paxfs), Installation(c, k, BIN)
     c.mount_with(k, "relaxed")
     with Services() as services:
         outages.prepare(c)

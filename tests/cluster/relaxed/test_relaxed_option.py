@@ -4,7 +4,7 @@ import contextlib, os, signal
 import outages
 from harness import MOUNT, PAXFS, Failed, check, run, test, wait_until
 from outages import paxfs, reasons
-from releases import LAST, finish, level, released_programs
+from releases import LAST_OF_15, finish, level, released_programs
 from unconfirmed import ATTEMPTS, LEASE_S, Call, other_than, read, write
 
 INACTIVE = "has no effect"
@@ -83,8 +83,8 @@ def the_next_daemon_takes_the_option_over(c):
 
 
 @test(up=False)
-def beside_the_last_release_the_option_waits_for_its_feature_level(c):
-    released_programs(c, LAST).up()
+def beside_version_1_0_0_the_option_waits_for_its_feature_level(c):
+    released_programs(c, LAST_OF_15).up()
     wait_until(lambda: all(level(c, k) == 15 for k in c.numbers()), 20, "feature level 15")
     for k in 1, 2:
         c.stop(k)
