@@ -20,14 +20,6 @@ static bool is_with(const struct host *h, uint32_t seat)
     return seat == h->self || keyring_has(&h->peers[seat].keys, &r->keys[r->count - 1]);
 }
 
-static bool is_with_all_up(const struct host *h)
-{
-    EACH_SEAT (h, i)
-        if (!is_with(h, i) && roster_is_up(h, i))
-            return false;
-    return true;
-}
-
 /* Uses the new keys once their file is on disk. If writing failed, the next tick tries again. */
 static void on_written(uv_work_t *work, int status)
 {
@@ -129,18 +121,64 @@ uint32_t keys_missing(const struct host *h)
     return missing;
 }
 
-/* Names the members without the new key. They are away; the old key is good until they have it. */
+/* Returns the bit mask of members that may still accept an old key. */
+static uint32_t unfinished(const struct host *h)
+{
+    uint32_t mask = 0;
+    EACH_SEAT (h, i) {
+        const struct keyring *r = i == h->self ? &h->config.keys : &h->peers[i].keys;
+        mask |= (uint32_t)(!is_with(h, i) || r->count > 1) << i;
+    }
+    return mask;
+}
+
+static bool is_any_down(const struct host *h, uint32_t members)
+{
+    EACH_SEAT (h, i)
+        if (members >> i & 1 && !roster_is_up(h, i))
+            return true;
+    return false;
+}
+
+/* Returns true if only a member that is down can advance the rotation. */
+static bool is_blocked(const struct host *h)
+{
+    EACH_SEAT (h, i)
+        if (!is_with(h, i) && roster_is_up(h, i))
+            return false;
+    return is_any_down(h, unfinished(h));
+}
+
+/* Names the members that delay the rotation; with none, all old keys are revoked. */
 static void answer(struct keys *k)
 {
     const struct host *h = k->host;
     struct buffer b = {0};
     char missing[ROSTER_NAMES_SIZE];
+    uint32_t members = keys_missing(h) ? keys_missing(h) : unfinished(h);
     pack_map(&b, 2);
     pack_key_u64(&b, "number", h->config.keys.keys[h->config.keys.count - 1].number);
-    pack_key_text(&b, "missing", roster_names(h, keys_missing(h), missing));
+    pack_key_text(&b, "missing", roster_names(h, members, missing));
     admin_reply(k->request, &b);
     buffer_deinit(&b);
     k->request = NULL;
+}
+
+/* A removed host may have the key of an earlier rotation, so each request makes its own key, as
+ * soon as that rotation has ended. */
+static void renew(struct keys *k)
+{
+    struct keyring next = k->host->config.keys;
+    if (k->wanted || k->is_writing || next.count > 1)
+        return;
+    if (keyring_renew(&next) < 0) {
+        admin_reply_error(k->request,
+                          "cannot get random bytes from the kernel; run the command again");
+        k->request = NULL;
+        return;
+    }
+    k->wanted = next.keys[next.count - 1].number;
+    write_next(k, &next);
 }
 
 void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *params)
@@ -148,27 +186,18 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
     (void)params;
     struct keys *k = keys;
     const struct host *h = k->host;
-    struct keyring next = h->config.keys;
-    const char *why = NULL;
     if (h->membership.members[h->self].fences.is_host_fenced) {
         operator_reply_error(r, -EPERM);
-        return;
+    } else if (h->config.keys.count == 0) {
+        admin_reply_error(r, "this cluster is not encrypted, so it has no key");
+    } else if (k->request) {
+        admin_reply_error(r, "a key change is already in progress on this host; wait for it, then "
+                             "run the command again");
+    } else {
+        k->request = r;
+        k->wanted = 0;
+        renew(k);
     }
-    if (next.count == 0)
-        why = "this cluster is not encrypted, so it has no key";
-    else if (k->request || k->is_writing)
-        why = "a key change is already in progress on this host; wait for it, then run the command "
-              "again";
-    else if (next.count == 1 && keyring_renew(&next) < 0)
-        why = "cannot get random bytes from the kernel; run the command again";
-    if (why) {
-        admin_reply_error(r, why);
-        return;
-    }
-    k->request = r;
-    k->wanted = next.keys[next.count - 1].number;
-    if (next.count > h->config.keys.count) /* else an unfinished rotation goes on */
-        write_next(k, &next);
 }
 
 void keys_tick(void *keys)
@@ -180,11 +209,13 @@ void keys_tick(void *keys)
         return;
     keys_send_to_peers(h);
     follow(k);
+    if (k->request)
+        renew(k);
     if (!k->request)
         return;
     bool is_late = admin_request_is_overdue(k->request);
-    bool is_written = r->keys[r->count - 1].number >= k->wanted;
-    if (is_written && (r->count == 1 || (is_with_all_up(h) && !k->is_writing) || is_late))
+    bool is_written = k->wanted ? r->keys[r->count - 1].number >= k->wanted : r->count > 1;
+    if (is_written && (!unfinished(h) || (is_blocked(h) && !k->is_writing) || is_late))
         answer(k);
     else if (is_late)
         keys_stop(k);

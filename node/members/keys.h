@@ -13,7 +13,7 @@ struct keys {
     uv_work_t work;
     int rc, error;                 /* result of the last write, and the last logged error */
     struct admin_request *request; /* of `paxfs keys rotate`; NULL: none */
-    uint64_t wanted;               /* the number of the new key */
+    uint64_t wanted;               /* the number of its key; 0: not made yet */
 };
 
 /* Handles the keys that member @seat has sent. */

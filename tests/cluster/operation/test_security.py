@@ -106,6 +106,18 @@ def keys(c, k):
         return re.findall(r"^key=\d+:(\w+)$", f.read(), re.M)
 
 
+@test(up=False)
+def a_successful_rotation_has_revoked_the_key_of_an_unfinished_one_on_every_host(c):
+    c.give_disks(256 << 20).up()
+    c.freeze_disk(3) # it cannot store a key
+    check("n3" in run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=1).output, "n3 is not named")
+    earlier = keys(c, 1)
+    c.thaw_disk(3)
+    wait_until(lambda: run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=None).code == 0, 30, "a rotation")
+    for k in 1, 2, 3:
+        check(len(keys(c, k)) == 1 and keys(c, k)[0] not in earlier, "n%d accepts an earlier key" % k)
+
+
 @test()
 def a_new_key_comes_under_load_and_also_to_who_was_away(c):
     old = keys(c, 1)
@@ -114,10 +126,10 @@ def a_new_key_comes_under_load_and_also_to_who_was_away(c):
     load = Load(c, (1, 2))
     load.await_progress()
     c.kill(3)
-    said = run(PAXFS, "keys", "rotate", "--state", c.state(1)).output
+    said = run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=1).output
     check("n3" in said, "not said that n3 has yet to get it: %s" % said)
     new = wait_until(lambda: keys(c, 2)[1:], 20, "the new key on n2")
-    check("n3" in run(PAXFS, "keys", "rotate", "--state", c.state(2)).output, "it goes on with it")
+    check("n3" in run(PAXFS, "keys", "rotate", "--state", c.state(2), expect=1).output, "it goes on with it")
     check(keys(c, 1) == keys(c, 2) == old + new, "the old key must be good until n3 has the new one")
     c.start(3) # n1 and n2 dial it: with the new key, which it refuses, then with the old one
     wait_until(lambda: all(keys(c, k) == new for k in (1, 2, 3)), 30, "one new key on all")
