@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/level.h"
@@ -86,5 +87,22 @@ int join_client_ask(const char *address, const struct secret *proof, const struc
     if (rc == 0)
         rc = ask(address, proof, &request, answer);
     buffer_deinit(&request);
+    return rc;
+}
+
+/* Tries the newest key first. While keys are replaced a member may know only an older one. */
+int join_client_ask_with_keys(const char *address, const struct keyring *keys,
+                              const struct peer_join *join, struct peer_joined *answer)
+{
+    struct secret proof;
+    if (keys->count == 0)
+        return join_client_ask(address, NULL, join, answer);
+    int rc = -ENOKEY;
+    for (uint32_t i = keys->count; i > 0; i--) {
+        secret_of_key(&keys->keys[i - 1], &proof);
+        rc = join_client_ask(address, &proof, join, answer);
+        if (rc < 0 || strcmp(answer->refused, CHANNEL_KEY_REJECTED) != 0)
+            break;
+    }
     return rc;
 }

@@ -12,6 +12,7 @@
 struct join_request {
     struct join_request *next;
     struct connection *connection; /* NULL: gone */
+    bool is_by_token;
 };
 
 static void answer_on(struct connection *c, const struct peer_joined *answer)
@@ -25,6 +26,11 @@ static void answer_on(struct connection *c, const struct peer_joined *answer)
     transport_part(c);
 }
 
+static bool is_by_token(const struct connection *c)
+{
+    return c->channel && channel_trust(c->channel) != CHANNEL_MEMBER;
+}
+
 /* NULL: it is for the node to say. */
 static const char *judge(const struct transport *t, const struct connection *c,
                          const struct peer_join *join)
@@ -35,7 +41,7 @@ static const char *judge(const struct transport *t, const struct connection *c,
         return transport_outdated;
     if (join->cluster_id != t->config.cluster_id)
         return "the host at this address belongs to a different cluster";
-    if (join->former && c->channel && channel_trust(c->channel) != CHANNEL_MEMBER)
+    if (join->former && is_by_token(c))
         return "an invitation admits only a new host; rejoining requires the cluster key";
     if (t->self == NOBODY || !t->config.callbacks.on_join)
         return "this node does not accept join requests; try a different member";
@@ -57,13 +63,18 @@ void joining_on_join(struct transport *t, struct connection *c, const struct pee
         answer_on(c, &answer);
         return;
     }
-    *r = (struct join_request){.next = t->joins, .connection = c};
+    *r = (struct join_request){.next = t->joins, .connection = c, .is_by_token = is_by_token(c)};
     t->joins = r;
     t->join_count++;
     c->state = CONNECTION_JOINING;
     c->since_ns = clock_now_ns();
     log_event(LOG_DEBUG, "event=join_asked remote=%s name=\"%s\"", c->remote, join->name);
     t->config.callbacks.on_join(t->config.callbacks.context, r, join);
+}
+
+bool transport_join_is_by_token(const struct join_request *r)
+{
+    return r->is_by_token;
 }
 
 void transport_answer_join(struct transport *t, struct join_request *r,

@@ -126,6 +126,9 @@ struct dial_back {
 const struct dial_back *transport_dial_back(const struct transport *t);
 /* Replace the keys, by at least one: for connections from now on. Not if there were none. */
 void transport_set_keys(struct transport *t, const struct keyring *keys);
+/* Returns true if the sender of @r has proved only an invitation's secret. Without encryption, a
+ * sender has nothing to prove. */
+bool transport_join_is_by_token(const struct join_request *r);
 /* Answer and forget @r; harmless when the asking host has hung up. Once transport_close() is called
  * all requests are gone. */
 void transport_answer_join(struct transport *t, struct join_request *r,

@@ -10,6 +10,7 @@
 
 #include "base/text/arguments.h"
 #include "base/escape.h"
+#include "cli/common/asking.h"
 #include "cli/common/shared_disk.h"
 #include "cli/common/usage.h"
 #include "base/text/complain.h"
@@ -22,6 +23,7 @@
 #include "cli/common/report.h"
 #include "cli/common/secret_input.h"
 #include "base/text/advice.h"
+#include "mount-helper/daemon.h"
 #include "mount-helper/holder/displaced.h"
 #include "state/config.h"
 
@@ -124,6 +126,20 @@ static int choose_address(const struct arguments *a, const struct token *token,
     return rc;
 }
 
+/* A running daemon keeps its address. The one that the member @c joined with is no error, because a
+ * script may repeat its command after the member has moved. */
+static int check_listen(const struct arguments *a, const char *state_dir, const struct config *c,
+                        const struct endpoint *e)
+{
+    if (!a->listen || a->advertise || strcmp(e->local, config_local(c)) == 0 ||
+        strcmp(e->local, c->members[c->self].address) == 0 || daemon_probe(state_dir) < 0)
+        return 0;
+    complain("join: %s has already joined and listens on %s, so nothing was changed; to move it, "
+             "run: %s",
+             c->name, config_local(c), COMMAND("member set-addr %s %s", c->name, e->local));
+    return -EEXIST;
+}
+
 static int choose_endpoint(const struct arguments *a, const char *state_dir,
                            const struct token *token, struct endpoint *e)
 {
@@ -144,6 +160,8 @@ static int choose_endpoint(const struct arguments *a, const char *state_dir,
     bool is_member = has_earlier && earlier.has_joined && earlier.member_count > 0 &&
                      earlier.cluster_id == token->cluster_id &&
                      strcmp(earlier.name, token->name) == 0;
+    if (rc == 0 && is_member)
+        rc = check_listen(a, state_dir, &earlier, e);
     if (rc == 0 && is_member)
         rc = moving_check_join(state_dir, &earlier, a->listen, a->advertise, e);
     return rc;
@@ -168,7 +186,8 @@ int command_join(int argc, char **argv)
     }
     const char *state_dir = a.state ? a.state : HOST_STATE_DIR;
     advice_set_state(state_dir);
-    if (displaced_refuses("join", state_dir) || choose_endpoint(&a, state_dir, &token, &e) < 0 ||
+    if (displaced_refuses("join", state_dir) || asking_report_exclusion(state_dir) ||
+        choose_endpoint(&a, state_dir, &token, &e) < 0 ||
         !host_can_listen("join", a.state, e.local) || joining_join(state_dir, &e, &token) < 0)
         return EXIT_FAILED;
     const char *given = a.advertise ? a.advertise : a.listen;
@@ -177,5 +196,5 @@ int command_join(int argc, char **argv)
     if (!a.state && host_start_daemon() < 0)
         return EXIT_FAILED;
     print_done(&a, &token, endpoint_text(&e, text));
-    return EXIT_FINE;
+    return asking_report_exclusion(state_dir) ? EXIT_FAILED : EXIT_FINE;
 }

@@ -10,6 +10,7 @@
 #include "mount-helper/daemon.h"
 #include "base/text/advice.h"
 #include "state/config.h"
+#include "state/keyfile.h"
 #include "state/known.h"
 #include "state/tls_check.h"
 #include "rpc/join_client.h"
@@ -17,19 +18,39 @@
 
 enum { REASON_SIZE = 384 };
 
-/* Asks until one lets us in. @reason gets what the last one said or, where nobody answered, why. */
-static int ask_everyone(const struct token *token, const struct peer_join *join,
-                        struct peer_joined *joined, char reason[REASON_SIZE])
+/* A host that has finished its join proves the cluster key, because its token is used up. */
+static int ask_one(const char *address, const struct token *token, const struct config *c,
+                   const struct peer_join *join, struct peer_joined *joined)
+{
+    struct secret proof;
+    if (c->member_count > 0)
+        return join_client_ask_with_keys(address, &c->keys, join, joined);
+    secret_of_invitation(token->secret, &proof);
+    return join_client_ask(address, token->plain_text ? NULL : &proof, join, joined);
+}
+
+/* Returns true if the cluster no longer accepts the state directory of this host. */
+static bool is_exclusion(const char *reason)
+{
+    return strstr(reason, membership_reason(MEMBERSHIP_RETIRED)) ||
+           strstr(reason, CHANNEL_KEY_REJECTED);
+}
+
+/* Asks until one lets us in. @reason gets an exclusion, else what the last one said or, where
+ * nobody answered, why. */
+static int ask_everyone(const struct token *token, const struct config *c,
+                        const struct peer_join *join, struct peer_joined *joined,
+                        char reason[REASON_SIZE])
 {
     int rc = -EHOSTUNREACH;
     bool is_refused = false;
-    struct secret proof;
-    secret_of_invitation(token->secret, &proof);
     for (uint32_t i = 0; i < token->address_count; i++) {
         const char *address = token->addresses[i];
-        rc = join_client_ask(address, token->plain_text ? NULL : &proof, join, joined);
+        rc = ask_one(address, token, c, join, joined);
         if (rc == 0 && !joined->refused[0])
             return 0;
+        if (c->member_count > 0 && is_exclusion(reason))
+            continue;
         if (rc == 0)
             snprintf(reason, REASON_SIZE, "%s replied: %s", address, joined->refused);
         else if (!is_refused)
@@ -50,10 +71,16 @@ bool joining_is_local(const struct token *token)
 }
 
 /* What a person can do after @rc and @reason of ask_everyone(). */
-static void complain_of_refusal(const struct token *token, const char *address, int rc,
-                                const char *reason)
+static void complain_of_refusal(const char *state_dir, const struct token *token,
+                                const struct config *c, int rc, const char *reason)
 {
-    if (rc != -EPERM && joining_is_local(token))
+    if (c->member_count > 0 && is_exclusion(reason))
+        complain("join: the cluster no longer accepts the state directory %s: %s. Either %s was "
+                 "removed, or this directory is an outdated copy, or the cluster was created again. "
+                 "To join as a new member, run %s, move the directory aside, and get a new token "
+                 "on a member: paxfs member add NAME%s",
+                 state_dir, reason, c->name, COMMAND("stop"), config_advise_role(c));
+    else if (rc != -EPERM && joining_is_local(token))
         complain("join: the token contains only loopback addresses (%s), so it does not work from "
                  "another machine; to get a new token, run on the cluster's first host: paxfs init "
                  "--listen ADDR",
@@ -77,7 +104,12 @@ static void complain_of_refusal(const struct token *token, const char *address, 
                  "this host's own address to --listen or --advertise. Hosts that share a public "
                  "address each need a forwarded port: --advertise ADDR:PORT. The token is still "
                  "valid",
-                 address);
+                 c->listen);
+    else if (c->member_count > 0)
+        complain("join: %s has already joined, but the cluster did not confirm the address %s: %s; "
+                 "try again, or run %s; to change the address, use %s",
+                 c->name, c->listen, reason, COMMAND("start"),
+                 COMMAND("member set-addr %s ADDR:PORT", c->name));
     else
         complain("join: the cluster rejected the request: %s; try again, or create a new token on "
                  "a member: paxfs member add %s, with the same options as before",
@@ -93,7 +125,7 @@ static int ask_in(const struct token *token, const struct config *c, uint64_t ca
     memcpy(join.secret, token->secret, SECRET_SIZE);
     memcpy(join.name, token->name, sizeof join.name);
     memcpy(join.address, c->listen, sizeof join.address);
-    return ask_everyone(token, &join, joined, reason);
+    return ask_everyone(token, c, &join, joined, reason);
 }
 
 static bool has_member(const struct peer_joined *joined, uint64_t node)
@@ -148,33 +180,62 @@ static bool has_joined(const char *state_dir, const struct token *token, struct 
            daemon_probe(state_dir) == 0;
 }
 
+static int read_keys(const char *state_dir, struct config *c)
+{
+    char error[ADVICE_SIZE];
+    int rc = keyfile_read(state_dir, &c->keys, error, sizeof error);
+    if (rc < 0)
+        complain("join: %s", error);
+    return rc;
+}
+
+/* The earlier join stands unless the cluster says otherwise, so an outage is no failure. */
+static int confirm_running(const char *state_dir, const struct token *token, struct config *c)
+{
+    struct peer_joined joined;
+    char reason[REASON_SIZE] = "";
+    int rc = read_keys(state_dir, c);
+    if (rc < 0)
+        return rc;
+    rc = ask_in(token, c, 0, &joined, reason);
+    if (rc == 0)
+        return check_cluster(state_dir, c, &joined);
+    if (!is_exclusion(reason))
+        return 0;
+    complain_of_refusal(state_dir, token, c, rc, reason);
+    return rc;
+}
+
 int joining_join(const char *state_dir, const struct endpoint *e, const struct token *token)
 {
     struct config c = {.cluster_id = token->cluster_id}, there;
     struct peer_joined joined;
     char error[ADVICE_SIZE], reason[REASON_SIZE] = "";
     if (has_joined(state_dir, token, &there))
-        return ask_in(token, &there, 0, &joined, reason) < 0
-                   ? 0
-                   : check_cluster(state_dir, &there, &joined);
+        return confirm_running(state_dir, token, &there);
     int rc = config_begin_join(state_dir, token->name, e->advertised, token->cluster_id, &c, error,
                                sizeof error);
     if (rc < 0) {
         complain("join: %s", error);
         return rc;
     }
-    rc = endpoint_save("join", state_dir, &c, e);
+    bool is_repeated = c.member_count > 0;
+    rc = is_repeated ? read_keys(state_dir, &c) : 0;
+    if (rc == 0)
+        rc = endpoint_save("join", state_dir, &c, e);
     if (rc < 0)
         return rc;
     rc = ask_in(token, &c, host_capacity(state_dir), &joined, reason);
     if (rc == -ENOMEM && !token->plain_text && !tls_check_works())
         complain("join: %s", TLS_CHECK_ADVICE);
     else if (rc < 0)
-        complain_of_refusal(token, c.listen, rc, reason);
+        complain_of_refusal(state_dir, token, &c, rc, reason);
     if (rc == 0)
         rc = check_cluster(state_dir, &c, &joined);
     if (rc < 0)
         return rc;
+    if (is_repeated) /* the members rely on the keys that this host has reported (rpc/keyring.h) */
+        joined.keys = c.keys;
     config_note_members(&c, &joined);
     rc = config_finish_join(state_dir, &c);
     if (rc < 0)

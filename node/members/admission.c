@@ -8,9 +8,11 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
+#include "node/members/tokens.h"
 #include "rpc/join_client.h"
 
 #define ANSWER_NS (8 * NS_PER_S)
@@ -20,9 +22,8 @@ struct admission {
     struct admissions *all;
     struct join_request *request; /* NULL: answered */
     uint64_t deadline_ns;
-    bool is_under_way; /* the command that lets it in is not decided yet */
-    uint64_t node_id, former;
-    char name[MEMBER_NAME_MAX + 1];
+    bool is_under_way;     /* its barrier, or the command that lets it in, is not decided yet */
+    struct peer_join join; /* with the address as config_address() writes it */
 };
 
 static void put_member(struct peer_joined *answer, const struct membership *m, uint32_t seat)
@@ -34,8 +35,8 @@ static void put_member(struct peer_joined *answer, const struct membership *m, u
     memcpy(answer->members[seat].address, member->address, sizeof member->address);
 }
 
-/* Answers why, and who leads: the joiner may not know the leader, which can tell more. It says
- * itself what a person can do, since it may ask several members. */
+/* Answers why, and tells a holder of the cluster key who leads: a rejoining host may not know the
+ * leader. The joiner says itself what a person can do, since it may ask several members. */
 static void refuse(struct admissions *all, struct join_request *r, const char *name,
                    const char *why)
 {
@@ -43,7 +44,8 @@ static void refuse(struct admissions *all, struct join_request *r, const char *n
     struct peer_joined answer = {0};
     uint64_t leader = h->driver ? driver_view(h->driver)->leader : 0;
     uint32_t seat = membership_seat(&h->membership, leader);
-    if (seat < MEMBERS_MAX && membership_is_at_home(&h->membership, seat))
+    if (!transport_join_is_by_token(r) && seat < MEMBERS_MAX &&
+        membership_is_at_home(&h->membership, seat))
         put_member(&answer, &h->membership, seat);
     snprintf(answer.refused, sizeof answer.refused, "%s", why);
     char said[sizeof all->refused];
@@ -58,7 +60,7 @@ static void welcome(struct admission *a)
 {
     const struct host *h = a->all->host;
     struct peer_joined answer = {.keys = h->config.keys};
-    uint32_t seat = membership_seat(&h->membership, a->node_id);
+    uint32_t seat = membership_seat(&h->membership, a->join.node_id);
     answer.is_arbiter = seat < MEMBERS_MAX && h->membership.members[seat].is_arbiter;
     answer.is_light = seat < MEMBERS_MAX && h->membership.members[seat].is_light;
     EACH_SEAT (h, i) {
@@ -67,9 +69,32 @@ static void welcome(struct admission *a)
         if (membership_is_at_home(&h->membership, i)) /* no config has two at one address */
             put_member(&answer, &h->membership, i);
     }
-    log_event(LOG_INFO, "event=joined name=%s", a->name);
+    log_event(LOG_INFO, "event=joined name=%s", a->join.name);
     transport_answer_join(h->transport, a->request, &answer);
     a->request = NULL;
+}
+
+static void refuse_pending(struct admission *a, const char *why)
+{
+    refuse(a->all, a->request, a->join.name, why);
+    a->request = NULL;
+}
+
+static const char *check_token(const struct host *h, const struct join_request *r,
+                               const struct peer_join *join)
+{
+    return transport_join_is_by_token(r) ? tokens_check(h, join) : NULL;
+}
+
+/* Brings the member list up to date after a command. Returns the reason to refuse, or NULL. */
+static const char *catch_up(struct host *h, int error)
+{
+    if (error)
+        return strerror(-error);
+    members_follow(h);
+    return h->has_left || h->is_installing || room_is_paused(h)
+               ? "this host's member list may be outdated"
+               : NULL;
 }
 
 static void on_decided(void *context, int error, const struct fs_outcome *outcome)
@@ -78,16 +103,60 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
     a->is_under_way = false;
     if (!a->request)
         return;
-    members_follow(a->all->host); /* so that the answer lists the joiner too */
-    bool joined =
-        !error && (outcome->verdict == MEMBERSHIP_DONE || outcome->verdict == MEMBERSHIP_ALREADY);
-    if (joined) {
+    const char *why = catch_up(a->all->host, error); /* so that the answer lists the joiner too */
+    if (!why && outcome->verdict == MEMBERSHIP_ALREADY)
+        why = check_token(a->all->host, a->request, &a->join);
+    else if (!why && outcome->verdict != MEMBERSHIP_DONE)
+        why = membership_reason(outcome->verdict);
+    if (why)
+        refuse_pending(a, why);
+    else
         welcome(a);
+}
+
+static void submit(struct admission *a)
+{
+    const struct peer_join *join = &a->join;
+    struct fs_command c = {.op = join->former ? FS_RETURN : FS_JOIN,
+                           .node = join->node_id,
+                           .former = join->former,
+                           .level = join->level,
+                           .data = join->secret,
+                           .data_size = SECRET_SIZE,
+                           .name = join->name,
+                           .name_size = (uint32_t)strlen(join->name),
+                           .address = join->address,
+                           .address_size = (uint32_t)strlen(join->address)};
+    a->is_under_way = true;
+    host_submit(a->all->host, &c, on_decided, a);
+}
+
+/* A member that repeats its join needs no command, and so no invitation, unless it has moved. */
+static void on_barrier(void *context, int error, const struct fs_outcome *outcome)
+{
+    (void)outcome;
+    struct admission *a = context;
+    struct host *h = a->all->host;
+    a->is_under_way = false;
+    if (!a->request)
         return;
-    }
-    refuse(a->all, a->request, a->name,
-           error ? strerror(-error) : membership_reason(outcome->verdict));
-    a->request = NULL;
+    const char *why = catch_up(h, error);
+    if (!why)
+        why = check_token(h, a->request, &a->join);
+    uint32_t seat = membership_seat(&h->membership, a->join.node_id);
+    const struct member *m = seat < MEMBERS_MAX ? &h->membership.members[seat] : NULL;
+    if (why)
+        refuse_pending(a, why);
+    else if (h->stop_phase != STOP_NOT)
+        refuse_pending(a, "this host is stopping");
+    else if (m && m->role == MEMBER_LEAVING)
+        refuse_pending(a, membership_reason(MEMBERSHIP_RETIRED));
+    else if (m && strcmp(m->address, a->join.address) == 0)
+        welcome(a);
+    else if (m && roster_is_up(h, seat))
+        refuse_pending(a, "the member is running at another address");
+    else
+        submit(a);
 }
 
 /* Only a leader hears from all members that are up, and not at once after its start. Others hear
@@ -142,18 +211,24 @@ static const char *judge(const struct host *h, const struct peer_join *join,
     return judge_return(h, join);
 }
 
+static bool is_same_request(const struct peer_join *a, const struct peer_join *b)
+{
+    return a->node_id == b->node_id && a->former == b->former &&
+           memcmp(a->secret, b->secret, SECRET_SIZE) == 0 && strcmp(a->address, b->address) == 0;
+}
+
 /* Lets a repeated request wait for the command of the earlier one: without a majority that may take
  * for ever, while the host asks again and again. */
 static bool joins_earlier(struct admissions *all, struct join_request *r,
                           const struct peer_join *join)
 {
     struct admission *a = all->list;
-    while (a && !(a->is_under_way && a->node_id == join->node_id && a->former == join->former))
+    while (a && !(a->is_under_way && is_same_request(&a->join, join)))
         a = a->next;
     if (!a)
         return false;
     if (a->request)
-        refuse(a->all, a->request, a->name, "superseded by a newer join request");
+        refuse_pending(a, "superseded by a newer join request");
     a->request = r;
     a->deadline_ns = clock_now_ns() + ANSWER_NS;
     return true;
@@ -172,39 +247,33 @@ static void compare_sizes(const struct host *h, struct join_request *r, const st
 void admission_on_join(struct admissions *all, struct join_request *r, const struct peer_join *join)
 {
     struct host *h = all->host;
-    if (strcmp(join->address, JOIN_QUERY_ADDRESS) == 0 && h->driver && !h->is_asking_back) {
+    struct peer_join checked = *join;
+    char text[SIZING_TEXT_SIZE];
+    const char *why = check_token(h, r, join);
+    if (!why && strcmp(join->address, JOIN_QUERY_ADDRESS) == 0 && h->driver && !h->is_asking_back) {
         compare_sizes(h, r, join);
         return;
     }
-    char address[ADDRESS_MAX + 1], text[SIZING_TEXT_SIZE];
-    const char *why = judge(h, join, address, text);
-    if (!why && joins_earlier(all, r, join))
+    if (!why)
+        why = judge(h, join, checked.address, text);
+    if (!why && joins_earlier(all, r, &checked))
         return;
     struct admission *a = why ? NULL : calloc(1, sizeof *a);
     if (!a) {
         refuse(all, r, join->name, why ? why : "out of memory");
         return;
     }
-    a->all = all;
-    a->request = r;
-    a->deadline_ns = clock_now_ns() + ANSWER_NS;
-    a->is_under_way = true;
-    a->node_id = join->node_id;
-    a->former = join->former;
-    memcpy(a->name, join->name, sizeof a->name);
-    a->next = all->list;
+    *a = (struct admission){.next = all->list,
+                            .all = all,
+                            .request = r,
+                            .deadline_ns = clock_now_ns() + ANSWER_NS,
+                            .is_under_way = true,
+                            .join = checked};
     all->list = a;
-    struct fs_command c = {.op = join->former ? FS_RETURN : FS_JOIN,
-                           .node = join->node_id,
-                           .former = join->former,
-                           .level = join->level,
-                           .data = join->secret,
-                           .data_size = SECRET_SIZE,
-                           .name = a->name,
-                           .name_size = (uint32_t)strlen(a->name),
-                           .address = address,
-                           .address_size = (uint32_t)strlen(address)};
-    host_submit(h, &c, on_decided, a);
+    if (join->former)
+        submit(a);
+    else
+        host_submit(h, &FS_BARRIER, on_barrier, a);
 }
 
 void admission_tick(void *admissions)
@@ -214,10 +283,8 @@ void admission_tick(void *admissions)
     struct admission **at = &all->list;
     while (*at) {
         struct admission *a = *at;
-        if (a->request && now >= a->deadline_ns) {
-            refuse(a->all, a->request, a->name, "no majority responded; start more hosts");
-            a->request = NULL;
-        }
+        if (a->request && now >= a->deadline_ns)
+            refuse_pending(a, "no majority responded; start more hosts");
         if (a->request || a->is_under_way) {
             at = &a->next;
             continue;
@@ -229,10 +296,8 @@ void admission_tick(void *admissions)
 
 void admission_stop(struct admissions *all)
 {
-    for (struct admission *a = all->list; a; a = a->next) {
+    for (struct admission *a = all->list; a; a = a->next)
         if (a->request)
-            refuse(a->all, a->request, a->name, "this host is stopping");
-        a->request = NULL;
-    }
+            refuse_pending(a, "this host is stopping");
     admission_tick(all);
 }

@@ -204,22 +204,6 @@ struct asking {
     _Atomic bool is_done;
 };
 
-/* Tries the newest key first. While keys are replaced a member may know only an older one. */
-static int ask_one(struct asking *a, const char *address)
-{
-    struct secret proof;
-    if (a->keys.count == 0)
-        return join_client_ask(address, NULL, &a->join, &a->joined);
-    int rc = -ENOKEY;
-    for (uint32_t i = a->keys.count; i > 0; i--) {
-        secret_of_key(&a->keys.keys[i - 1], &proof);
-        rc = join_client_ask(address, &proof, &a->join, &a->joined);
-        if (rc < 0 || !a->joined.refused[0])
-            break;
-    }
-    return rc;
-}
-
 /* Adds the leader's address, which a refusal tells: only the leader may let a member back in. */
 static void learn_address(struct asking *a)
 {
@@ -240,7 +224,7 @@ static void *ask_all(void *context)
     bool is_let_in = false;
     size_t size = 0;
     for (uint32_t i = 0; i < a->address_count && !is_let_in; i++) {
-        int rc = ask_one(a, a->addresses[i]);
+        int rc = join_client_ask_with_keys(a->addresses[i], &a->keys, &a->join, &a->joined);
         is_let_in = rc == 0 && !a->joined.refused[0];
         if (rc == 0 && !is_let_in)
             learn_address(a);

@@ -126,12 +126,12 @@ def a_forgotten_option_is_made_up_for_as_advised(c):
         second.run("paxfs start")
         wait_until(lambda: "set-addr NAME --advertise" in " ".join(second.run("paxfs doctor", expect=None).output.split()),
                    30, "doctor names the remedy")
-        output = second.run(join + " --listen 10.2.0.2:7700").output
-        check("--listen is ignored" in output and "listening on 10.2.0.2:7600" in output, output)
+        output = second.run(join + " --listen 10.2.0.2:7700", expect=1).output
+        check("listens on 10.2.0.2:7600, so nothing was changed" in output, output)
         second.run("paxfs member set-addr n2 --advertise 192.0.2.2")
         await_addresses(hosts, PUBLIC[:2])
         second.run(join + " --advertise 192.0.2.2")
-        for line in join + " --listen 10.2.0.2:7700", "paxfs member set-addr n2 --advertise 192.0.2.2":
+        for line in join + " --listen 10.2.0.2:7600", "paxfs member set-addr n2 --advertise 192.0.2.2":
             output = second.run(line + " >/dev/null").output
             check(not output, "cron would mail: " + output)
         check_doctor(second)

@@ -1,44 +1,179 @@
-"""The manual's procedure keeps the tokens of the members from giving away a new cluster key."""
-import json, os, shlex, shutil
+"""A used join token obtains nothing (node/members/tokens.h), and its host can still repeat `paxfs join`."""
+import os, re, shutil
 from pathlib import Path
 
-from failover_recipes import code_blocks
-from harness import PAXFS, check, run, test
+from harness import PAXFS, check, run, test, wait_until
 from joining import join
+from light_member import invite, prepare_node
 
 
-def erase_used_invitations(c):
-    command = 'paxfs() { %s "$@" --state %s; }\n' % (shlex.quote(PAXFS), shlex.quote(c.state(1)))
-    block, = code_blocks("Security", "OPERATING.md")
-    run("bash", "-c", command + block)
+def only_at(token, address):
+    """Without its checksum, a token may name any address."""
+    return re.sub(r"check-[0-9a-f]+,.*", address, token)
 
 
-def check_token_is_useless(c):
-    state, stolen = (os.path.join(os.path.dirname(c.dir), name) for name in ("n4", "stolen"))
-    token = json.loads(c.member(1, "add", "n4", "--learner", "--json").output)["token"]
-    join(c, state, 4, token)
-    shutil.copytree(state, stolen)
-    old_keys = Path(stolen, "keys").read_text()
-
-    erase_used_invitations(c)
-    check("filler" not in c.member(1, "ls").output, "an invitation of the procedure is still open")
-    run(PAXFS, "keys", "rotate", "--state", c.state(1))
-
-    refusal = join(c, stolen, 4, token, expect=1)
-    check("token" in refusal.output, "the join failed for another reason: %s" % refusal)
-    check(Path(stolen, "keys").read_text() == old_keys, "the copy has received the new key")
-    check(c.role("n4", 1) == "learner", "the procedure has removed the member")
-    c.member(1, "remove", "n4")
+def keys(state):
+    path = Path(state, "keys")
+    return re.findall(r"^key=.*$", path.read_text(), re.M) if path.exists() else []
 
 
-@test()
-def an_erased_token_does_not_obtain_the_new_key(c):
-    check_token_is_useless(c)
+def address(c, k):
+    return next(m["address"] for m in c.status(1)["members"] if m["name"] == "n%d" % k)
 
 
-@test()
-def erasing_used_tokens_keeps_an_open_invitation(c):
-    token = json.loads(c.member(1, "add", "n5", "--learner", "--json").output)["token"]
-    check_token_is_useless(c)
-    join(c, os.path.join(os.path.dirname(c.dir), "n5"), 5, token)
-    c.member(1, "remove", "n5")
+def begin_join(c, k, kind):
+    """Leaves an unfinished join on node @k. Returns its token and a copy of it, which has the node ID but no key.
+    A backup reveals as much."""
+    token, copy = invite(c, k, kind), os.path.join(c.dir, "copy%d" % k)
+    prepare_node(c, k)
+    join(c, c.state(k), k, only_at(token, "127.0.0.%d:%d" % (k, c.port)), expect=1) # no daemon listens there yet
+    shutil.copytree(c.state(k), copy)
+    return token, copy
+
+
+def start(c, k):
+    run(PAXFS, "start", "--state", c.state(k))
+    wait_until(lambda: c.status(k)["leader"], 20, "n%d follows a leader" % k)
+
+
+def stop(c, k):
+    run(PAXFS, "stop", "--state", c.state(k))
+
+
+def has_position(c, k, name):
+    """Node @k has stored an incarnation of the member @name."""
+    return re.search(r"^\w+ [1-9a-f].* %s$" % name, Path(c.state(k, "positions")).read_text(), re.M)
+
+
+def rotate(c, by=1):
+    check("all previous keys are revoked" in run(PAXFS, "keys", "rotate", "--state", c.state(by)).output, "not revoked")
+
+
+def check_refused(c, k, token, state, cause):
+    """Asks each voter, both for the address of node @k and for another one."""
+    before = keys(state)
+    for voter in range(1, c.nodes + 1):
+        for host in k, 9:
+            output = join(c, state, host, only_at(token, "127.0.0.%d:%d" % (voter, c.port)), expect=1).output
+            check(cause in output, output)
+    check(keys(state) == before, "the token has obtained a key")
+    check(address(c, k) == "127.0.0.%d:%d" % (k, c.port), "the token has changed the address")
+
+
+def check_token_is_spent(c, k, kind):
+    token, copy = begin_join(c, k, kind)
+    join(c, c.state(k), k, token)
+    image = shutil.copytree(c.state(k), copy + ".image")
+    start(c, k)
+    rotate(c, by=k)
+    join(c, c.state(k), k, token)
+    stop(c, k)
+    for voter in range(1, c.nodes + 1): # nothing may depend on their memory
+        c.stop(voter)
+    for voter in range(1, c.nodes + 1):
+        run(PAXFS, "start", "--state", c.state(voter))
+    c.leader()
+    check_refused(c, k, token, copy, "the token is used up")
+    check_refused(c, k, token, image, "no longer accepts the state directory")
+    output = run(PAXFS, "doctor", token, expect=None).output
+    check("the cluster has" not in output and "not compared" in output, output)
+    join(c, c.state(k), k, token)
+    start(c, k)
+
+
+@test(nodes=1, verify=False)
+def the_used_token_of_a_voter_obtains_nothing(c):
+    token, copy = begin_join(c, 2, "--json")
+    join(c, c.state(2), 2, token)
+    start(c, 2)
+    wait_until(lambda: c.role("n2", 1) == "voter", 30, "n2 votes")
+    output = join(c, copy, 9, token, expect=1).output
+    check("the token is used up" in output and not keys(copy), output)
+    check(address(c, 2) == "127.0.0.2:%d" % c.port, "the token has changed the address")
+
+
+@test(verify=False)
+def the_used_token_of_a_learner_obtains_nothing(c):
+    check_token_is_spent(c, 4, "--learner")
+
+
+@test(verify=False)
+def the_used_token_of_a_light_member_obtains_nothing(c):
+    check_token_is_spent(c, 4, "--light")
+
+
+@test(nodes=2, verify=False)
+def the_used_token_of_an_arbiter_that_does_not_vote_yet_obtains_nothing(c):
+    token, copy = begin_join(c, 3, "--arbiter")
+    join(c, c.state(3), 3, token)
+    c.stop(2) # prevents the promotion
+    run(PAXFS, "start", "--state", c.state(3))
+    wait_until(lambda: has_position(c, 1, "n3"), 20, "n3 has connected")
+    stop(c, 3)
+    c.stop(1)
+    for k in 1, 2:
+        run(PAXFS, "start", "--state", c.state(k))
+    c.leader()
+    wait_until(lambda: has_position(c, 2, "n3"), 20, "n2 has learned of it from n1")
+    check(c.role("n3", 1) == "learner", "n3 votes")
+    check_refused(c, 3, token, copy, "the token is used up")
+    join(c, c.state(3), 3, token)
+
+
+@test(verify=False)
+def a_member_that_is_behind_does_not_act_on_a_used_token(c):
+    token, copy = begin_join(c, 4, "--learner")
+    c.stop(1) # it knows the invitation as an open one
+    join(c, c.state(4), 4, token)
+    start(c, 4)
+    stop(c, 4)
+    c.isolate(1)
+    run(PAXFS, "start", "--state", c.state(1))
+    output = join(c, copy, 9, only_at(token, "127.0.0.1:%d" % c.port), expect=1).output
+    check("no majority" in output, output)
+    c.heal()
+    invite(c, 5, "--learner") # follows whatever n1 had submitted
+    check(address(c, 4) == "127.0.0.4:%d" % c.port and not keys(copy), "the token has had an effect")
+
+
+@test(nodes=1, verify=False)
+def an_interrupted_join_is_finished_after_a_key_change_and_at_another_address(c):
+    token, copy = begin_join(c, 2, "--learner")
+    join(c, copy, 9, token) # node 2 itself has missed the reply
+    check("n2" in run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=1).output, "the rotation has ended")
+    join(c, c.state(2), 2, token)
+    check(address(c, 2) == "127.0.0.2:%d" % c.port, "the address is that of the first attempt")
+    start(c, 2)
+    rotate(c)
+
+
+@test(verify=False)
+def a_host_repeats_its_join_after_it_has_lost_its_log(c):
+    token, copy = begin_join(c, 4, "--learner")
+    join(c, c.state(4), 4, token)
+    start(c, 4)
+    stop(c, 4)
+    shutil.rmtree(c.state(4, "wal"))
+    run(PAXFS, "start", "--state", c.state(4))
+    wait_until(lambda: c.status(4)["leader"] and not os.path.exists(c.state(4, "comeback")), 60, "n4 has rejoined")
+    stop(c, 4)
+    join(c, c.state(4), 4, token)
+    join(c, copy, 4, token, expect=1)
+    check(not keys(copy), "the token has obtained a key")
+
+
+@test(nodes=1, verify=False)
+def a_repeated_join_fails_on_a_host_that_is_no_member(c):
+    token, _ = begin_join(c, 2, "--learner")
+    join(c, c.state(2), 2, token)
+    start(c, 2)
+    output = join(c, c.state(2), 9, token, expect=1).output
+    check("member set-addr n2 127.0.0.9" in output, output)
+    clone = shutil.copytree(c.state(2), c.state(2) + ".clone", ignore=lambda _, names: set(names) - {"config", "keys"})
+    check("running at another address" in join(c, clone, 9, token, expect=1).output, "a clone has moved the member")
+
+    c.cut(1, 2) # n2 keeps running, and does not learn of its removal
+    c.member(1, "remove", "n2")
+    for removed in token, invite(c, 2, "--learner"):
+        output = join(c, c.state(2), 2, removed, expect=1).output
+        check("no longer accepts the state directory" in output, output)

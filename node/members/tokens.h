@@ -1,0 +1,20 @@
+/* node/members/tokens.h: decides whether a join token still admits its holder. Loop thread.
+ *
+ * The membership keeps an invitation after its host has joined, because that host may have missed
+ * the reply with the cluster key, and must then ask again. But the token remains in shell
+ * histories, and every store and backup has it together with the host's node ID. A used token is
+ * therefore spent as soon as its host has connected, which proves that the host has the key, and at
+ * the latest when it expires. A key rotation ends only after every member has connected, so no used
+ * token outlasts one.
+ *
+ * A member that is behind can take a spent token for an open one. Only a check that follows a
+ * barrier may therefore admit a host. */
+#ifndef NODE_MEMBERS_TOKENS_H
+#define NODE_MEMBERS_TOKENS_H
+
+#include "node/host/host.h"
+
+/* Returns the reason to refuse @join, whose sender has proved only a token, or nullptr. */
+[[nodiscard]] const char *tokens_check(const struct host *h, const struct peer_join *join);
+
+#endif
