@@ -381,13 +381,8 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
 }
 
 /* States the durability guarantee of the new cluster, and how to change it. */
-static void print_durable(const struct arguments *a, const struct config *c, bool is_begun)
+static void print_durable(const struct config *c)
 {
-    if (is_begun && a->durable)
-        advice_print(stdout, "--durable is ignored because the cluster already exists; use: %s",
-                     COMMAND("ahead %s", choice_parse(a->durable) == CHOICE_RETURN ? "off" : "on"));
-    if (is_begun)
-        return;
     if (c->durable == CHOICE_RETURN)
         advice_print(stdout,
                      "every change is on the disks of a majority before its call returns; to "
@@ -396,6 +391,36 @@ static void print_durable(const struct arguments *a, const struct config *c, boo
     else
         printf("write-behind is on: a returned change survives the failure of a minority of the "
                "voters, and after fsync a power cut of all hosts; see: paxfs ahead --help\n");
+}
+
+/* Returns the setting of an existing cluster. */
+static enum choice read_durable(const char *state)
+{
+    struct admin_response response;
+    struct membership known;
+    enum choice uncommitted = choice_read(state);
+    if (uncommitted != CHOICE_NONE)
+        return uncommitted;
+    known_read(state, &known);
+    bool is_on = known.ahead == AHEAD_ON;
+    if (admin_ask(state, "ahead", NULL, -1, 0, &response) == 0) {
+        is_on = admin_get_bool(&response.result, "on", false);
+        admin_response_deinit(&response);
+    }
+    return is_on ? CHOICE_FSYNC : CHOICE_RETURN;
+}
+
+/* The option does not change an existing cluster, which must therefore have that setting. */
+static int check_durable(const struct arguments *a)
+{
+    if (!a->durable || choice_parse(a->durable) == read_durable(a->state))
+        return 0;
+    fflush(stdout);
+    complain("init: --durable %s was not applied, because the cluster already exists with the "
+             "other setting; omit the option, or run: %s",
+             a->durable,
+             COMMAND("ahead %s", choice_parse(a->durable) == CHOICE_RETURN ? "off" : "on"));
+    return -EEXIST;
 }
 
 /* Only a running daemon can register another address, and with --state this command starts none. */
@@ -445,7 +470,8 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     host_note_disk(a->state, !is_begun);
     if (!is_begun) /* an existing store and log would count as free space */
         warn_of_no_capacity(a->state);
-    print_durable(a, c, is_begun);
+    if (!is_begun)
+        print_durable(c);
     puts(alerts_describe(state).text);
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);
@@ -491,10 +517,15 @@ static int make(const struct arguments *a, const struct config *former, struct c
     if (rc == 0 && !former->has_joined &&
         !host_can_listen("init", a->starts ? NULL : a->state, e.local))
         return -EADDRNOTAVAIL;
-    if (moves && !a->starts && daemon_probe(a->state) == -ENOENT)
-        complain("warning: to register the new address, run %s, then %s", COMMAND("start"),
-                 COMMAND("member set-addr %s %s%s", c->name, c->local[0] ? "--advertise " : "",
-                         e.advertised));
+    if (moves && !a->starts && daemon_probe(a->state) == -ENOENT) {
+        if (moving_first_host(a->state, c->name, &e) == 0)
+            complain("init: the address of %s is saved, but only a daemon can register it; run %s, "
+                     "then %s",
+                     c->name, COMMAND("start"),
+                     COMMAND("member set-addr %s %s%s", c->name, c->local[0] ? "--advertise " : "",
+                             e.advertised));
+        return -ENOTCONN;
+    }
     if (moves || (*goes_on && strcmp(e.local, config_local(former)) != 0))
         return moving_first_host(a->state, c->name, &e);
     if (rc == 0 && former->has_joined) {
@@ -592,9 +623,8 @@ static int confirm_member(const struct arguments *a, const struct config *c)
                  c->name, c->has_joined ? "joined" : "created", c->listen, a->state,
                  is_stopped ? "its daemon was started" : "nothing was changed");
     warn_of_other_address(a->cluster, c);
-    print_durable(a, c, true);
     suggest_snapshots(a->state, false);
-    return EXIT_FINE;
+    return check_durable(a) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
 int command_init(int argc, char **argv)
@@ -619,5 +649,7 @@ int command_init(int argc, char **argv)
     if (a.given_cluster)
         naming_note_list(a.state, a.given_cluster);
     print_made(&a, &c, goes_on);
-    return a.starts && start(&a, &c, !goes_on) < 0 ? EXIT_FAILED : EXIT_FINE;
+    if (a.starts && start(&a, &c, !goes_on) < 0)
+        return EXIT_FAILED;
+    return goes_on && check_durable(&a) < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -66,6 +66,30 @@ def an_upgraded_cluster_stays_synchronous_until_write_behind_is_turned_on(c):
     check(os.listdir(c.mnt(2)) == [], "the removed files still exist")
 
 
+@test(nodes=1, up=False, verify=False)
+def a_repeated_init_fails_if_it_cannot_apply_an_option(c):
+    state = os.path.join(c.dir, "state")
+    os.makedirs(state)
+
+    def init(*options, expect=0):
+        return run(harness.PAXFS, "init", "--state", state, *options, expect=expect).output
+
+    def check_setting():
+        init("--durable", "fsync")
+        check("ahead off" in init("--durable", "return", expect=1), "no remedy is named")
+
+    init("--listen", "127.0.0.1:%d" % c.port)
+    check_setting()
+    run(harness.PAXFS, "start", "--state", state)
+    try:
+        wait_until(lambda: not os.path.exists(state + "/durable"), 20, "the setting is committed")
+        check_setting()
+    finally:
+        run(harness.PAXFS, "stop", "--state", state)
+    check_setting()
+    check("member set-addr n1" in init("--listen", "127.0.0.2:%d" % c.port, expect=1), "no remedy is named")
+
+
 @test(up=False)
 def durable_return_on_one_host_applies_to_the_whole_cluster(c):
     members = ",".join("n%d=127.0.0.%d:%d" % (k, k, c.port) for k in (1, 2, 3))
