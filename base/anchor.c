@@ -47,18 +47,10 @@ int anchor_hold(const char *dir)
     return 0;
 }
 
-/* The kernel still shows the old name of a covered directory, and no valid name for one whose disk
- * was unmounted. */
-bool anchor_was_renamed(void)
+bool anchor_was_deleted(void)
 {
-    char name[PATH_MAX];
-    struct stat held, named;
-    ssize_t size = anchor.dir_size ? readlink(anchor.link, name, sizeof name - 1) : -1;
-    if (size < 0 || stat(anchor.link, &held) < 0)
-        return false;
-    name[size] = '\0';
-    return held.st_nlink == 0 || (strcmp(name, anchor.dir) != 0 && stat(name, &named) == 0 &&
-                                  named.st_dev == held.st_dev && named.st_ino == held.st_ino);
+    struct stat held;
+    return anchor.dir_size && stat(anchor.link, &held) == 0 && held.st_nlink == 0;
 }
 
 void anchor_release(void)

@@ -20,8 +20,8 @@ enum { ANCHOR_LINK_SIZE = 48 };
 int anchor_hold(const char *dir);
 /* Like anchor_hold(), for a directory that is already open. Takes ownership of @opened. */
 void anchor_take(const char *dir, int opened);
-/* Returns true if the anchored directory has been renamed or deleted. */
-bool anchor_was_renamed(void);
+/* Returns true if the anchored directory has been deleted. */
+bool anchor_was_deleted(void);
 /* Undoes anchor_hold() or anchor_take(), in a process without threads. */
 void anchor_release(void);
 /* Anchors @dir in the directory that @process holds, for as long as that process runs. */

@@ -19,6 +19,7 @@
 #include "base/libc.h"
 #include "base/limits.h"
 #include "base/programs.h"
+#include "mount-helper/holder/displaced.h"
 #include "mount-helper/holder/holding.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
@@ -43,6 +44,9 @@ static _Noreturn void run_daemon(const struct daemon_launch *launch, const char 
         dup2(log, STDERR_FILENO) < 0 || chdir("/") < 0)
         _exit(127);
     close_range(STDERR_FILENO + 1, ~0U, 0);
+    const char *alias = displaced_alias(launch->state_dir);
+    if (alias)
+        setenv(DISPLACED_ALIAS_VARIABLE, alias, 1);
     char *arguments[] = {
         (char *)HOLDER_NAME,      (char *)program,
         (char *)"--state",        (char *)launch->state_dir,

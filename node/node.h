@@ -53,6 +53,7 @@
 #include "node/space/capacity.h"
 #include "node/report/clocks.h"
 #include "node/integrity/digests.h"
+#include "node/integrity/cover_guard.h"
 #include "node/integrity/disk_test.h"
 #include "node/writebehind/losses.h"
 #include "node/writebehind/permit.h"
@@ -118,6 +119,7 @@ struct node {
     struct clocks clocks;
     struct digests digests;
     struct disk_test disk_test;
+    struct cover_guard *cover_guard;
     struct full_disk full_disk;
     struct losses losses;
     struct permit permit;

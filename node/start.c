@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/writebehind/sync_delay.h"
+#include "mount-helper/holder/displaced.h"
 #include "node/host/room.h"
 #include "node/integrity/scrubber.h"
 #include "node/takeover.h"
@@ -307,6 +308,8 @@ static int open_edges(struct node *n, char *error, size_t error_size)
         return rc;
     transport_set_level(h->transport, h->membership.level);
     rc = disk_test_open(&n->disk_test, h);
+    if (rc == 0)
+        rc = cover_guard_open(h, displaced_alias(h->state_dir), &n->cover_guard);
     if (rc < 0) {
         snprintf(error, error_size, "cannot start the disk test: %s", strerror(-rc));
         return rc;
@@ -372,7 +375,9 @@ static int open_threads(struct node *n, char *error, size_t error_size)
 int node_open(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    int rc = recovery_open(n, error, error_size);
+    int rc = cover_guard_check(h, error, error_size);
+    if (rc == 0)
+        rc = recovery_open(n, error, error_size);
     if (rc < 0)
         return rc;
     h->applied_told = store_applied(h->store);

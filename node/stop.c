@@ -44,6 +44,7 @@ static void on_unmounted(struct node *n)
 {
     n->host.stop_phase = STOP_SENDING;
     n->host.stop_ns = clock_now_ns();
+    cover_guard_stop(n->cover_guard);
 }
 
 static void finish(struct node *n)
@@ -103,6 +104,7 @@ void stop_tick(void *node)
     }
     uint64_t since = clock_now_ns() - h->stop_ns;
     if (h->stop_phase == STOP_SENDING &&
+        (cover_guard_has_stopped(n->cover_guard) || since > STOP_SEND_NS) &&
         (writebehind_has_left(h->writebehind) || h->has_left || h->is_copy ||
          atomic_load(&h->failure) || since > STOP_SEND_NS)) /* nobody hears a host that has left */
         finish(n);

@@ -51,6 +51,7 @@
 #ifndef NODE_CONFIG_H
 #define NODE_CONFIG_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -118,6 +119,8 @@ int config_load_any_copy(const char *dir, struct config *c, char *error, size_t 
 int config_mark_copy(const char *dir);
 /* The same, because the member @name was recovered as a new cluster. */
 int config_mark_superseded(const char *dir, const char *name);
+/* Like cover_open_hidden(), but only for another directory of member @c, without that mark. */
+int config_open_covered(const char *dir, const struct config *c, char mount_point[PATH_MAX]);
 enum { CONFIG_ADVICE_SIZE = 1024 };
 /* Returns what an administrator can do about the copy @dir of member @c. */
 const char *config_advise_copy(const char *dir, const struct config *c, char out[CONFIG_ADVICE_SIZE]);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/libc.h"
+#include "base/linux/mountinfo.h"
 #include "base/text/advice.h"
 
 /* The parent of "/a" is "". */
@@ -39,32 +40,59 @@ const char *cover_describe(const char *state_dir, const char *mount_point,
 }
 
 /* A copy of the mount at @parent has none of the mounts below it. */
-static bool has_config_beneath(const char *parent, const char *relative)
+static int open_beneath(const char *parent, const char *relative)
 {
-    char config[PATH_MAX];
-    if (snprintf(config, sizeof config, "%s/config", relative) >= (int)sizeof config)
-        return false;
     int tree = open_tree(AT_FDCWD, parent[0] ? parent : "/", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     if (tree < 0)
-        return false;
-    bool has_config = faccessat(tree, config, F_OK, 0) == 0;
+        return -1;
+    int dir = openat(tree, relative, O_PATH | O_DIRECTORY | O_CLOEXEC);
     close(tree);
-    return has_config;
+    if (dir < 0 || faccessat(dir, "config", F_OK, 0) == 0)
+        return dir;
+    close(dir);
+    return -1;
+}
+
+static void resolve(const char *dir, char real[PATH_MAX])
+{
+    if (!realpath(dir, real))
+        (void)snprintf(real, PATH_MAX, "%s", dir);
+}
+
+int cover_open_hidden(const char *dir, char mount_point[PATH_MAX])
+{
+    char real[PATH_MAX], parent[PATH_MAX];
+    resolve(dir, real);
+    memcpy(parent, real, sizeof parent);
+    while (cover_find_mount_point(parent)) {
+        memcpy(mount_point, parent, PATH_MAX);
+        cut_last_name(parent);
+        int hidden = open_beneath(parent, real + strlen(parent) + 1);
+        if (hidden >= 0)
+            return hidden;
+    }
+    return -1;
 }
 
 bool cover_hides_state(const char *dir, char text[COVER_TEXT_SIZE])
 {
-    char real[PATH_MAX], mount_point[PATH_MAX], parent[PATH_MAX];
-    if (!realpath(dir, real))
-        (void)snprintf(real, sizeof real, "%s", dir);
-    memcpy(parent, real, sizeof parent);
-    while (cover_find_mount_point(parent)) {
-        memcpy(mount_point, parent, sizeof mount_point);
-        cut_last_name(parent);
-        if (has_config_beneath(parent, real + strlen(parent) + 1)) {
-            cover_describe(dir, mount_point, text);
-            return true;
-        }
-    }
-    return false;
+    char mount_point[PATH_MAX];
+    int hidden = cover_open_hidden(dir, mount_point);
+    if (hidden < 0)
+        return false;
+    close(hidden);
+    cover_describe(dir, mount_point, text);
+    return true;
+}
+
+bool cover_is_stacked(const char *dir, char mount_point[PATH_MAX])
+{
+    struct mountinfo mount;
+    unsigned count = 0;
+    resolve(dir, mount_point);
+    if (!cover_find_mount_point(mount_point))
+        return false;
+    for (unsigned i = 0; count < 2 && mountinfo_below(mount_point, i, &mount) == 0; i++)
+        count += strcmp(mount.dir, mount_point) == 0 && strcmp(mount.type, "autofs") != 0;
+    return count == 2;
 }

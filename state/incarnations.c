@@ -8,6 +8,7 @@
 
 #include "base/level.h"
 #include "base/note.h"
+#include "state/wal/fsck.h"
 
 #define NOTE "incarnations"
 
@@ -100,4 +101,16 @@ bool incarnations_contain(const struct incarnations *all, struct progress curren
         if (all->ended[i].life == seen.life)
             return seen.batch <= all->ended[i].batch;
     return all->count == 0 || seen.life < all->ended[0].life;
+}
+
+bool incarnations_is_behind(const char *dir, const char *other, uint64_t node_id)
+{
+    struct incarnations all;
+    struct progress own = {0}, later = {0};
+    if (config_life(dir, &own.life) < 0 || config_life(other, &later.life) < 0 ||
+        read_list(other, node_id, &all) < 0 || !incarnations_contain(&all, later, own))
+        return false;
+    own.batch = node_fsck_last_batch(dir);
+    return own.life == later.life ? own.batch < node_fsck_last_batch(other)
+                                  : incarnations_contain(&all, later, own);
 }

@@ -14,6 +14,11 @@
 #include "mount-helper/holder/holder_lock.h"
 #include "mount-helper/holder/processes.h"
 
+/* The last resolved directory whose given name was different. */
+static struct {
+    char dir[PATH_MAX], name[PATH_MAX];
+} alias;
+
 /* The directory that a process holds. */
 struct held_dir {
     pid_t process;
@@ -66,11 +71,28 @@ static bool find(const char *state_dir, struct held_dir *held)
     return process != 0 && read_held(process, held);
 }
 
+static void remember_alias(const char *given, const char *dir)
+{
+    char current[PATH_MAX] = "";
+    if (strcmp(given, dir) == 0 || (given[0] != '/' && !getcwd(current, sizeof current)))
+        return;
+    bool fits = snprintf(alias.name, sizeof alias.name, "%s%s%s", current, current[0] ? "/" : "",
+                         given) < (int)sizeof alias.name;
+    (void)snprintf(alias.dir, sizeof alias.dir, "%s", fits ? dir : "");
+}
+
+const char *displaced_alias(const char *state_dir)
+{
+    return strcmp(alias.dir, state_dir) == 0 ? alias.name : getenv(DISPLACED_ALIAS_VARIABLE);
+}
+
 int displaced_resolve(const char *given, char *out)
 {
     struct held_dir held;
     char path[PATH_MAX];
     int rc = mountinfo_resolve(given, out);
+    if (rc == 0)
+        remember_alias(given, out);
     if (rc != -ENOENT || given[0] != '/' ||
         snprintf(path, sizeof path, "%s", given) >= (int)sizeof path)
         return rc;

@@ -12,6 +12,11 @@
 /* Like mountinfo_resolve(), but also accepts the missing path of a displaced directory. */
 int displaced_resolve(const char *given, char *out);
 
+/* Returns the name that displaced_resolve() has turned into @state_dir, such as a symbolic link, or
+ * nullptr. A command that starts a daemon passes it on in the environment. */
+#define DISPLACED_ALIAS_VARIABLE "PAXFS_STATE_ALIAS"
+[[nodiscard]] const char *displaced_alias(const char *state_dir);
+
 /* Returns true, with the cause and the remedy in @text, if a daemon's directory was displaced from
  * the resolved @state_dir, or was deleted. */
 bool displaced_explain(const char *state_dir, char text[COVER_TEXT_SIZE]);

@@ -154,11 +154,11 @@ static int inherit_state_dir(const char *state_dir)
     return holder_lock_take(name);
 }
 
-/* Returns true if the state directory was renamed, and another state was put in its place. */
+/* Returns true if the state directory was deleted, and another state was put in its place. */
 static bool is_replaced(const char *state_dir)
 {
     char config[PATH_MAX];
-    return anchor_was_renamed() &&
+    return anchor_was_deleted() &&
            snprintf(config, sizeof config, "%s/config", state_dir) < (int)sizeof config &&
            access(config, F_OK) == 0;
 }
@@ -453,8 +453,7 @@ static int run(struct holder *h)
         if (!should_restart(h, status))
             return exit_like_daemon(status);
         log_warning("daemon_ended", status);
-        /* Whoever replaces the state of a killed daemon expects the next one to use the new state.
-         * After a planned exit, such as that of a compaction, the work continues in the old one. */
+        /* As long as the original exists, the next daemon continues in it: a copy is outdated. */
         if (WIFSIGNALED(status) && h->state_dir && is_replaced(h->state_dir)) {
             anchor_release();
             h->has_lock = false;

@@ -60,12 +60,14 @@ static int count_pvalue(void *context, const struct pvalue *pvalue)
     return 0;
 }
 
-int node_fsck_log(const char *state_dir, char *error, size_t error_size)
+/* *@wal is NULL if the host never started. */
+static int open_log(const char *state_dir, struct wal **wal, char *error, size_t error_size)
 {
     char dir[4096];
     snprintf(dir, sizeof dir, "%s/wal", state_dir);
+    *wal = NULL;
     if (!wal_is_born(dir))
-        return 0; /* it never started */
+        return 0;
     struct wal_io io = wal_io_disk();
     io.make_directory = io.remove = io.sync_directory = make_directory;
     io.write_file = write_file;
@@ -74,15 +76,32 @@ int node_fsck_log(const char *state_dir, char *error, size_t error_size)
     io.open = open_for_reading;
     io.write = write_nothing;
     io.sync = sync_nothing;
-    struct wal *wal;
     struct wal_recovered recovered;
+    return wal_open_with(&io, dir, WAL_SEGMENT_SIZE, wal, &recovered, error, error_size);
+}
+
+int node_fsck_log(const char *state_dir, char *error, size_t error_size)
+{
+    struct wal *wal;
     uint64_t count = 0;
-    int rc = wal_open_with(&io, dir, WAL_SEGMENT_SIZE, &wal, &recovered, error, error_size);
-    if (rc < 0)
+    int rc = open_log(state_dir, &wal, error, error_size);
+    if (rc < 0 || !wal)
         return rc;
     rc = wal_read(wal, 1, UINT64_MAX, UINT64_MAX, count_pvalue, &count);
     if (rc < 0)
         snprintf(error, error_size, "a record no longer matches its checksum");
     wal_close(wal);
     return rc;
+}
+
+uint64_t node_fsck_last_batch(const char *state_dir)
+{
+    struct wal *wal;
+    struct wal_view view;
+    char error[512];
+    if (open_log(state_dir, &wal, error, sizeof error) < 0 || !wal)
+        return 0;
+    wal_view(wal, &view);
+    wal_close(wal);
+    return view.batch_last;
 }

@@ -30,6 +30,20 @@ def rolled_back(c, k, copy):
     os.rename(c.state(k) + ".current", c.state(k))
 
 
+@contextlib.contextmanager
+def rolled_back_in_place(c, k, copy):
+    """Like rolled_back(), for a holder, which would follow a renamed directory."""
+    def move_files(source, target):
+        os.makedirs(target, exist_ok=True)
+        for name in os.listdir(source):
+            os.rename(os.path.join(source, name), os.path.join(target, name))
+    move_files(c.state(k), c.state(k) + ".current")
+    move_files(copy, c.state(k))
+    yield
+    move_files(c.state(k), copy)
+    move_files(c.state(k) + ".current", c.state(k))
+
+
 def check_refused(state):
     before = votes(state)
     output = run(PAXFSD, "--state", state, "--foreground", expect=1, timeout=15).output
@@ -104,7 +118,7 @@ def a_takeover_skips_the_wait_for_absent_voters_unless_the_directory_was_rolled_
     try:
         os.kill(daemon, signal.SIGKILL)
         wait_until(lambda: not c.status(2), 10, "the daemon ends")
-        with rolled_back(c, 2, copy):
+        with rolled_back_in_place(c, 2, copy):
             os.kill(holder, signal.SIGCONT)
             wait_until(lambda: "event=copied" in c.log(2) and not os.path.exists("/proc/%d/fd/0" % holder), 20,
                        "the copy is refused")

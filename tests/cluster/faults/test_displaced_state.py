@@ -25,8 +25,8 @@ def covered(directory, size="2g"):
 
 
 def listing(directory):
-    """Changes with any creation, removal or write below @directory."""
-    return sorted(run("find", directory, "-printf", "%P %i %s %T@\n").output.splitlines())
+    """Changes with any creation, removal or write below @directory, except the mark of a copy."""
+    return sorted(run("find", directory, "-mindepth", "1", "!", "-name", "copied*", "-printf", "%P %i %s %T@\n").output.splitlines())
 
 
 def check_names_cause(output, cause):
@@ -77,7 +77,7 @@ def a_small_filesystem_over_one_state_directory_leaves_the_capacity_alone(c):
         check(os.listdir(c.state(3)) == [], "the daemon has written to the cover")
 
 
-def work_beside(c, other, crashes):
+def work_beside(c, other):
     """Makes the daemon use each kind of its files while @other is at their path. Returns the last data."""
     def status():
         return c.status(1) or {}
@@ -87,10 +87,9 @@ def work_beside(c, other, crashes):
     for _ in range(24): # new segments, and checkpoints
         store(c.mnt(1, "file"), os.urandom(2 * MIB))
     paxfs("compact", "--state", c.state(1), expect=0)
-    if crashes:
-        pid = c.pid(1)
-        os.kill(pid, signal.SIGKILL)
-        wait_until(lambda: status().get("node", {}).get("pid", pid) != pid and status()["mount"], 20, "the next daemon")
+    pid = c.pid(1)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: status().get("node", {}).get("pid", pid) != pid and status()["mount"], 20, "the next daemon")
     store(c.mnt(1, "file"), data := os.urandom(MIB))
     paxfs("stop", "--state", c.state(1), expect=0)
     check(listing(other) == before, "the other directory has changed: %s" % (set(listing(other)) ^ set(before)))
@@ -111,7 +110,7 @@ def a_host_that_is_covered_by_a_copy_of_its_state_writes_only_to_the_original(c)
     run("cp", "-a", c.state(1), copy, expect=None) # a temporary file can vanish
     run("mount", "--bind", copy, c.state(1))
     try:
-        data = work_beside(c, copy, crashes=True)
+        data = work_beside(c, copy)
     finally:
         run("umount", "--lazy", c.state(1))
     check_has_everything(c, data)
@@ -122,7 +121,7 @@ def a_host_whose_state_directory_is_replaced_by_a_copy_writes_only_to_the_origin
     moved = c.state(1) + ".moved"
     os.rename(c.state(1), moved)
     run("cp", "-a", moved, c.state(1), expect=None)
-    data = work_beside(c, c.state(1), crashes=False) # the next daemon would use the copy (test_copies.py)
+    data = work_beside(c, c.state(1))
     shutil.rmtree(c.state(1))
     os.rename(moved, c.state(1))
     check_has_everything(c, data)
