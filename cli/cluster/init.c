@@ -632,12 +632,15 @@ int command_init(int argc, char **argv)
     struct arguments a = {0};
     struct config c = {0}, former = {0};
     struct addresses addresses;
-    char given[NAMING_TEXT_SIZE];
+    char given[NAMING_TEXT_SIZE], resolved[PATH_MAX];
     bool goes_on;
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
-    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
-        asking_report_exclusion(a.state))
+    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")))
+        return EXIT_FAILED;
+    if (displaced_resolve(a.state, resolved) == 0 && displaced_follow(resolved))
+        a.state = resolved; /* a copy at that path says nothing about this host */
+    if (asking_report_exclusion(a.state))
         return EXIT_FAILED;
     if (is_member_already(&a, &former))
         return confirm_member(&a, &former);

@@ -153,6 +153,18 @@ def commands_find_a_daemon_under_a_cover_of_the_parent(c):
 
 
 @test(nodes=1, up=False, verify=False)
+def commands_find_a_daemon_under_a_marked_copy(c):
+    with sole_host(c) as (state, mount):
+        run("cp", "-a", state, state + ".copy", expect=None) # a temporary file can vanish
+        run("mount", "--bind", state + ".copy", state)
+        try:
+            wait_until(lambda: os.path.exists(state + "/copied"), 10, "the copy is marked")
+            check_running_commands(c, state, mount, "umount -l " + state)
+        finally:
+            run("umount", "--lazy", state)
+
+
+@test(nodes=1, up=False, verify=False)
 def commands_find_a_daemon_whose_directory_was_renamed(c):
     with sole_host(c) as (state, mount):
         os.rename(state, state + ".old")

@@ -91,7 +91,7 @@ def three_hosts_form_a_cluster_by_their_public_addresses(c):
         first.run("paxfs init")
         output = first.run("paxfs init --advertise 192.0.2.1").output
         third.run("paxfs init --state /root/state --advertise 192.0.2.8:17600")
-        check("192.0.2.9:17600" in third.run("paxfs init --state /root/state --advertise 192.0.2.9").output, "the port is lost")
+        check("192.0.2.9:17600" in third.run("paxfs init --state /root/state --advertise 192.0.2.9", expect=1).output, "the port is lost")
         check("listening on 10.1.0.2:7600 (advertised as 192.0.2.1:7600)" in output, output)
         lines = joining_lines(output)
         output = second.run(lines[0] + " --advertise 192.0.2.1", expect=1).output

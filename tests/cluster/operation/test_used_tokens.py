@@ -2,6 +2,7 @@
 import os, re, shutil
 from pathlib import Path
 
+from clocks import HOUR, set_clock, start_with_clock
 from harness import PAXFS, check, run, test, wait_until
 from joining import join
 from light_member import invite, prepare_node
@@ -145,6 +146,18 @@ def an_interrupted_join_is_finished_after_a_key_change_and_at_another_address(c)
     check(address(c, 2) == "127.0.0.2:%d" % c.port, "the address is that of the first attempt")
     start(c, 2)
     rotate(c)
+
+
+@test(nodes=1, verify=False)
+def the_token_of_a_host_that_has_never_started_expires(c):
+    c.stop(1)
+    start_with_clock(c, 1)
+    token, copy = begin_join(c, 2, "--learner")
+    join(c, c.state(2), 2, token)
+    set_clock(c, 1, 25 * HOUR)
+    check_refused(c, 2, token, copy, "the token has expired")
+    invite(c, 3, "--learner") # takes the place of the expired invitation
+    join(c, c.state(2), 2, token)
 
 
 @test(verify=False)
