@@ -30,8 +30,8 @@ static int report(const msgpack_object *result)
     admin_get_text(result, "missing", missing, sizeof missing, "");
     if (missing[0]) {
         complain("keys rotate: key %" PRIu64 " is in use, but the previous key stays valid, "
-                 "because the change has not finished on %s. Run this command again when all "
-                 "members are up. If a host will not return, first run: %s",
+                 "because the change has not finished on %s. A majority is not enough: run this "
+                 "command again when all members are up. If a host will not return, first run: %s",
                  number, missing, COMMAND("member remove NAME"));
         return EXIT_FAILED;
     }
