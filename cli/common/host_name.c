@@ -51,9 +51,9 @@ static bool print_members(const msgpack_object *status, const char *name, bool i
         admin_get_text(&members->ptr[i], "address", address, sizeof address, "");
         if (is_same_host(host, name))
             relation = "the host of";
-        else if (!is_error && is_same_address(address, name))
+        else if (is_same_address(address, name))
             relation = "the address of";
-        else if (!is_error && strcasecmp(member, name) == 0)
+        else if (strcasecmp(member, name) == 0)
             relation = "differs only in case from";
         else
             continue;

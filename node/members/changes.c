@@ -31,10 +31,12 @@ struct change {
     struct change *next;
     struct host *host;
     struct recalls *recalls;
+    struct seen_names *seen;
     enum change_kind kind;
     struct admin_request *request; /* NULL: answered */
     bool is_under_way; /* its command is not decided yet */
     bool is_decided;
+    bool is_current; /* a command was applied for this request, so the membership is up to date */
     bool has_begun; /* the first of two commands has been applied */
     uint64_t again_ns;        /* when to submit it again; 0: never */
     uint64_t from;            /* the slot from which it is in force, once decided */
@@ -44,6 +46,7 @@ struct change {
     bool votes;           /* ADD */
     bool is_arbiter;      /* ADD, REPLACE */
     bool is_light;        /* ADD */
+    bool replaces;        /* ADD: `other` was given */
     bool ends_invitation; /* REMOVE: of an invitation that nobody used */
     char name[MEMBER_NAME_MAX + 2], other[MEMBER_NAME_MAX + 2]; /* other: the member to replace */
     char address[ADDRESS_MAX + 1];
@@ -148,23 +151,15 @@ static void tell_what_it_did(const struct change *c, char out[SENTENCE_SIZE])
     }
 }
 
-static void answer_done(struct change *c, bool governs)
+static void answer_done(struct change *c)
 {
     const struct host *h = c->host;
     char did[SENTENCE_SIZE];
     char text[ADVICE_SIZE];
     const char *missing = NULL;
-    if (c->kind == CHANGE_ADD) {
-        answer_token(c, INVITED_S);
-        return;
-    }
     tell_what_it_did(c, did);
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
-    if (!governs)
-        missing =
-            advice_format(text, "the change is committed but not yet in effect; check with %s",
-                          COMMAND("member ls"));
-    else if (c->kind == CHANGE_SET_ADDRESS && seat == h->self && h->listen_error)
+    if (c->kind == CHANGE_SET_ADDRESS && seat == h->self && h->listen_error)
         missing = advice_format(
             text,
             "this host cannot listen on the new address yet; assign the address to it, then "
@@ -174,6 +169,25 @@ static void answer_done(struct change *c, bool governs)
         missing = "the member is not connected; check that it listens on the new address. If its "
                   "daemon does not start, run the same command on that host";
     answer_did(c, did, missing);
+}
+
+static bool governs(const struct change *c)
+{
+    return c->is_decided && (c->host->has_left || store_applied(c->host->store) >= c->from);
+}
+
+/* Until a removal governs, the member still votes and receives new keys. */
+static void answer_decided(struct change *c)
+{
+    if (c->kind == CHANGE_ADD)
+        answer_token(c, INVITED_S);
+    else if (governs(c))
+        answer_done(c);
+    else
+        admin_reply_failure(operator_take(&c->request), ADMIN_UNDECIDED,
+                            FORMATTED("member: the change of %s is committed, but not yet in "
+                                      "effect; check for a majority with %s, then repeat the command",
+                                      c->name, COMMAND("status")));
 }
 
 static void answer_verdict(struct change *c, uint32_t verdict)
@@ -204,6 +218,7 @@ static void answer_verdict(struct change *c, uint32_t verdict)
 /* ---- into the log ---- */
 
 static bool look_at(struct change *c);
+static void submit(struct change *c);
 
 static void on_decided(void *context, int error, const struct fs_outcome *outcome)
 {
@@ -214,8 +229,13 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
         members_use_committed_address(h, c->command.node);
     if (!c->request)
         return;
+    c->is_current = true;
     if (error) {
         operator_fail(&c->request, error);
+    } else if (c->command.op == FS_BARRIER.op) {
+        members_follow(h);
+        if (look_at(c))
+            submit(c);
     } else if (outcome->verdict == MEMBERSHIP_BUSY) {
         c->again_ns = clock_now_ns() + BUSY_AGAIN_NS;
     } else if (outcome->verdict == MEMBERSHIP_DONE && c->command.op == FS_JOIN) {
@@ -239,7 +259,8 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 static void submit(struct change *c)
 {
     struct host *h = c->host;
-    bool retires = c->command.op == FS_REMOVE || c->command.op == FS_REPLACE || c->absent;
+    bool retires = c->command.op == FS_REMOVE || c->command.op == FS_REPLACE ||
+                   c->command.op == FS_REINVITE;
     if (retires && !recalls_end_host(c->recalls, c->command.node, &c->last_generation)) {
         c->again_ns = clock_now_ns();
         return;
@@ -253,6 +274,39 @@ static void submit(struct change *c)
 }
 
 /* ---- checks before a change ---- */
+
+/* An answer that needs no command must not rest on the membership of a host that is cut off. This
+ * makes a barrier the command, after which look_at() runs again. Always true. */
+static bool catch_up_first(struct change *c)
+{
+    c->command = FS_BARRIER;
+    return true;
+}
+
+static bool repeat_token(struct change *c, const struct invitation *open)
+{
+    if (!c->is_current)
+        return catch_up_first(c);
+    memcpy(c->secret, open->secret, SECRET_SIZE);
+    answer_token(c, roster_open_for_s(c->host, open));
+    return false;
+}
+
+/* No member has the @name that is to be removed. Answers with @did if it was removed earlier. */
+static bool repeat_removal(struct change *c, const char *name, const char *did)
+{
+    const struct host *h = c->host;
+    char names[ROSTER_NAMES_SIZE];
+    if (!c->is_current)
+        return catch_up_first(c);
+    if (!seen_names_has(c->seen, &h->membership, name))
+        return refuse(c,
+                      "there is no member named \"%s\", and this host knows of no earlier member or "
+                      "invitation with that name; use a name from %s: %s",
+                      name, COMMAND("member ls"), roster_names(h, roster_everyone(h), names));
+    answer_did(c, did, NULL);
+    return false;
+}
 
 /* Seat of the member called @name; refused when there is none. */
 static bool find(struct change *c, const char *name, uint32_t *seat)
@@ -370,11 +424,8 @@ static bool look_at_reinvite(struct change *c)
     const struct host *h = c->host;
     const struct invitation *open = find_invitation(c);
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
-    if (open) {
-        memcpy(c->secret, open->secret, SECRET_SIZE);
-        answer_token(c, roster_open_for_s(h, open));
-        return false;
-    }
+    if (open)
+        return repeat_token(c, open);
     if (seat == MEMBERS_MAX || h->membership.members[seat].node != c->absent)
         return refuse(c, "%s has just been removed or replaced; see %s", c->name,
                       COMMAND("member ls"));
@@ -406,7 +457,7 @@ static bool look_at_add(struct change *c)
     if (membership_seat_by_name(&h->membership, c->name) < MEMBERS_MAX)
         return refuse(c, "%s is already a member; choose another name, or see %s", c->name,
                       COMMAND("member ls"));
-    if (c->other[0]) {
+    if (c->replaces) {
         if (!c->votes)
             return refuse(
                 c, "a learner cannot replace a member; request either a learner or a replacement");
@@ -426,11 +477,8 @@ static bool look_at_add(struct change *c)
     }
     const struct invitation *open = find_invitation(c);
     if (open && open->wants_vote == c->votes && open->replaces == replaces &&
-        open->is_arbiter == c->is_arbiter && open->is_light == c->is_light) {
-        memcpy(c->secret, open->secret, SECRET_SIZE);
-        answer_token(c, roster_open_for_s(h, open));
-        return false;
-    }
+        open->is_arbiter == c->is_arbiter && open->is_light == c->is_light)
+        return repeat_token(c, open);
     if (open)
         return refuse(c,
                       "%s is already invited with a different role; use that invitation's token "
@@ -500,8 +548,7 @@ static bool look_at_remove(struct change *c)
         snprintf(did, sizeof did,
                  "there is no member named %s, so nothing was changed; the members are %s", c->name,
                  roster_names(h, roster_everyone(h), names));
-        answer_did(c, did, NULL);
-        return false;
+        return repeat_removal(c, c->name, did);
     }
     const struct member *m = &h->membership.members[seat];
     c->command = (struct fs_command){.op = FS_REMOVE, .node = m->node};
@@ -538,8 +585,7 @@ static bool look_at_replace(struct change *c)
         snprintf(did, sizeof did,
                  "%s is already a voter and there is no member named %s, so nothing was changed",
                  c->name, c->other);
-        answer_did(c, did, NULL);
-        return false;
+        return repeat_removal(c, c->other, did);
     }
     if (!find_replaced(c, &old) || !can_vote(c, m))
         return false;
@@ -619,6 +665,7 @@ static bool look_at(struct change *c)
         c->request = NULL;
         return false;
     }
+    seen_names_note(c->seen, &c->host->membership);
     switch (c->kind) {
     case CHANGE_ADD:
         return look_at_add(c);
@@ -643,6 +690,7 @@ static void read_params(struct change *c, const msgpack_object *params)
     admin_get_text(params, is_replace ? "old" : "replaces", c->other, sizeof c->other, "");
     admin_get_text(params, "address", c->address, sizeof c->address, "");
     c->absent = c->kind == CHANGE_ADD ? admin_get_u64(params, "absent", 0) : 0;
+    c->replaces = admin_get(params, "replaces") != nullptr;
     c->force = admin_get_bool(params, "force", false);
     c->shrinks = admin_get_bool(params, "shrink", false);
     c->is_arbiter = admin_get_bool(params, "arbiter", false);
@@ -657,10 +705,11 @@ static void begin(struct changes *all, enum change_kind kind, struct admin_reque
     ASSERT(c);
     c->host = all->host;
     c->recalls = all->recalls;
+    c->seen = &all->seen;
     c->kind = kind;
     c->request = r;
     read_params(c, params);
-    if (c->other[0] || c->absent)
+    if (c->replaces || c->absent)
         admin_request_set_command(r, "member replace");
     if (!look_at(c)) {
         free(c);
@@ -699,15 +748,15 @@ void changes_on_set_address(void *changes, struct admin_request *r, const msgpac
 static void tend(struct change *c, uint64_t now)
 {
     struct host *h = c->host;
-    bool governs = c->is_decided && (h->has_left || store_applied(h->store) >= c->from);
-    if (governs)
+    bool is_in_effect = governs(c);
+    if (is_in_effect)
         members_follow(h); /* the store may be ahead of the loop's copy, which the reply uses */
     if (c->kind == CHANGE_SET_ADDRESS && c->is_under_way && !h->has_left)
         look_there(c);
     if (!c->request)
         return;
-    if (governs || (c->is_decided && admin_request_is_overdue(c->request)))
-        answer_done(c, governs);
+    if (is_in_effect || (c->is_decided && admin_request_is_overdue(c->request)))
+        answer_decided(c);
     else if (admin_request_is_overdue(c->request))
         operator_time_out(operator_take(&c->request));
     else if (c->again_ns && now >= c->again_ns)
@@ -719,6 +768,7 @@ void changes_tick(void *changes)
     struct changes *all = changes;
     uint64_t now = all->list ? clock_now_ns() : 0;
     struct change **at = &all->list;
+    seen_names_note(&all->seen, &all->host->membership);
     while (*at) {
         struct change *c = *at;
         tend(c, now);
@@ -735,7 +785,7 @@ void changes_stop(struct changes *all)
 {
     for (struct change *c = all->list; c; c = c->next)
         if (c->request && c->is_decided)
-            answer_done(c, false);
+            answer_decided(c);
         else
             operator_fail(&c->request, -ESHUTDOWN);
     changes_tick(all);

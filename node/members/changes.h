@@ -1,17 +1,19 @@
 /* node/members/changes.h: the membership changes that `paxfs member` requests. Each change is
  * validated and submitted to the log, and the reply is sent once it is in effect. Repeating a
- * completed change succeeds. A member is removed or replaced only after its claim generation has
- * ended. Loop thread. */
+ * completed change succeeds, but needs a quorum too. A member is removed or replaced only after its
+ * claim generation has ended. Loop thread. */
 #ifndef NODE_MEMBERS_CHANGES_H
 #define NODE_MEMBERS_CHANGES_H
 
 #include "node/host/host.h"
+#include "node/members/seen_names.h"
 #include "node/writebehind/recalls.h"
 
 struct changes {
     struct host *host;
     struct recalls *recalls;
     struct change *list;
+    struct seen_names seen;
 };
 
 /* `paxfs member add`, remove, promote, replace and set-addr. */

@@ -130,7 +130,8 @@ def a_host_name_is_refused_with_the_name_of_its_member(c):
                  "member replace web3 n3", "member replace web3 web3", "member set-addr web3 127.0.0.1:1",
                  "fence web3", "unfence web3", "volume release data web3", "backup forget /backups --host web3"):
         check("host of the member n3" in paxfs(c, 1, line, expect=1), "%s does not name n3" % line)
-    for line in "remove web", "add web3", "remove web3":
+    paxfs(c, 1, "member remove web", expect=1)
+    for line in "add web3", "remove web3":
         paxfs(c, 1, "member " + line)
     check(c.role("n3", 1) == "voter", "n3 was removed")
     for _ in range(2):
@@ -138,12 +139,12 @@ def a_host_name_is_refused_with_the_name_of_its_member(c):
 
 
 @test(nodes=2)
-def a_removal_by_address_or_in_another_case_names_the_member(c):
+def a_removal_by_address_or_in_another_case_fails_and_names_the_member(c):
     address = c.status(1)["members"][1]["address"]
     for name in address, address.split(":")[0], "N2":
-        check("if you mean that member, write n2" in paxfs(c, 1, "member remove " + name), "no advice for " + name)
-        json.loads(paxfs(c, 1, "member remove --json " + name))
-    check("if you mean" not in paxfs(c, 1, "member remove " + address[:-1]), "a prefix counts as the address")
+        for line in "member remove " + name, "member remove --json " + name:
+            check("if you mean that member, write n2" in paxfs(c, 1, line, expect=1), "no advice: " + line)
+    check("if you mean" not in paxfs(c, 1, "member remove " + address[:-1], expect=1), "a prefix counts as the address")
     check(c.role("n2", 1) == "voter", "n2 was removed")
 
 

@@ -78,7 +78,7 @@ def no_command_prints_the_control_characters_of_a_wrong_argument(c):
 @test(up=False, verify=False)
 def no_command_prints_the_control_characters_of_a_name(c):
     with Network(c, 1) as network:
-        lines = ['paxfs member remove "$X"', 'paxfs member replace "$X" n1', *re.split("; |\n", SUCCEEDING.strip())]
+        lines = ['! paxfs member remove "$X"', '! paxfs member replace "$X" n1', *re.split("; |\n", SUCCEEDING.strip())]
         output = check_clean(prepare(network), [line + " || echo failed: $?" for line in lines])
         failed = [part for part in output.split("\n@ ") if re.search(r"^failed: \d", part, re.M)]
         check(not failed, failed)
