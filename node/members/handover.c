@@ -86,17 +86,14 @@ void handover_tick(void *handover)
     struct host *h = o->host;
     if (!o->leader)
         return;
-    bool is_own = o->leader == h->config.node_id, led = is_own && leads(h);
-    if (led) {
+    if (o->leader == h->config.node_id && leads(h)) {
         struct event event = {.kind = EVENT_HANDOVER};
         driver_step(h->driver, &event);
     }
     uint64_t leader = h->driver ? driver_view(h->driver)->leader : 0;
-    if (is_own ? led && !leads(h) : leader != 0 && leader != o->leader)
+    /* A command waits for the successor, which may have failed since its last message. */
+    if ((leader != 0 && leader != o->leader) || (!o->request && !leads(h)))
         end(o, NULL);
-    else if (is_own && !led)
-        end(o, FORMATTED("leader transfer: this host is no longer the leader; see %s",
-                         COMMAND("status")));
     else if (h->stop_phase != STOP_NOT || clock_now_ns() >= o->deadline_ns)
         end(o, FORMATTED("leader transfer: no other voter can take over; check with %s that "
                          "another voter is up and has caught up",

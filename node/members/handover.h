@@ -1,6 +1,7 @@
 /* node/members/handover.h: `paxfs leader transfer` makes another voter the leader. A voter that
  * lags or has not responded recently cannot take over, so the command waits for it. A follower
- * forwards the request to the leader, and waits until the leader has changed. Loop thread. */
+ * forwards the request to the leader. The reply is sent once this host follows another leader. Loop
+ * thread. */
 #ifndef NODE_MEMBERS_HANDOVER_H
 #define NODE_MEMBERS_HANDOVER_H
 
