@@ -92,5 +92,5 @@ int command_ahead(int argc, char **argv)
     int code = asking_print(state_dir, "ahead", NULL, print);
     if (code == 0 && !as_json)
         mention_relaxed(state_dir);
-    return code;
+    return print_report("ahead", code);
 }

@@ -280,10 +280,11 @@ int command_config(int argc, char **argv)
         mounting_check_state(state_dir) != MOUNT_OK)
         return EXIT_FAILED;
     if (!s)
-        return list(state_dir, is_list, as_json);
+        return print_report("config", list(state_dir, is_list, as_json));
     if (s >= setting_table + setting_count(state_dir)) {
         complain("config: only a light member has the setting %s; run the command there", name);
         return EXIT_FAILED;
     }
-    return value ? set(state_dir, s, value, as_json) : get(state_dir, s, as_json);
+    return value ? set(state_dir, s, value, as_json)
+                 : print_report("config", get(state_dir, s, as_json));
 }

@@ -209,11 +209,7 @@ static void inherit_options(const struct mount_arguments *a, bool is_mounted, st
         drop_unlisted_options(m, given, kept);
     kept_options_merge(kept, given, all);
     m->options = kept_options_parse(all);
-    if (is_mounted && !kept_options_have_same_effect(all, kept)) {
-        complain("warning: -o does not change an existing mount; run paxfs umount %s, then repeat "
-                 "this command with --keep-options",
-                 SHELL_WORD(m->dir));
-    } else if (!is_mounted && !kept_options_have_same_effect(all, given)) {
+    if (!is_mounted && !kept_options_have_same_effect(all, given)) {
         if (given[0] && strlen(all) > strlen(given))
             all[strlen(all) - strlen(given) - 1] = '\0'; /* the list ends with the given ones */
         printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
@@ -288,6 +284,14 @@ int command_mount(int argc, char **argv)
                  "paxfs umount %s",
                  dir, SHELL_WORD(dir));
         return MOUNT_FAILED;
+    }
+    if (is_mounted && a.option_list && !daemon_holder(getpid()) &&
+        !kept_options_are_in_effect(state_dir, dir, a.option_list)) {
+        complain("%s: -o does not change an existing mount; run paxfs umount %s, then repeat this "
+                 "command with --keep-options",
+                 a.updates_fstab ? "warning" : "mount", SHELL_WORD(dir));
+        if (!a.updates_fstab) /* with it, the options are meant for the next mount */
+            return MOUNT_FAILED;
     }
     if (!daemon_holder(getpid()))
         inherit_options(&a, is_mounted, &m);

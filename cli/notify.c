@@ -164,5 +164,6 @@ int command_notify(int argc, char **argv)
     if (!succeeds && asking_lacks_quorum(state_dir))
         asking_complain_of_quorum("");
     admin_response_deinit(&response);
-    return succeeds ? EXIT_FINE : EXIT_FAILED;
+    int code = succeeds ? EXIT_FINE : EXIT_FAILED;
+    return set ? code : print_report("notify", code);
 }

@@ -26,6 +26,24 @@ static bool is_typo(const char *a, const char *b)
            (a[0] == b[1] && a[1] == b[0] && strcmp(a + 2, b + 2) == 0);
 }
 
+/* A verb that only reports has failed if its output is lost. The other verbs call print_report() in
+ * those subcommands that report. Returns the final exit code. */
+static int check_output(const char *verb, int code)
+{
+    static const struct {
+        const char *name;
+        int failed;
+    } reports[] = {
+        {"bench", EXIT_FAILED}, {"doctor", DOCTOR_WRONG},     {"fsck", FSCK_UNCHECKED},
+        {"ps", EXIT_FAILED},    {"status", STATUS_NO_DAEMON}, {"top", EXIT_FAILED},
+        {"trace", EXIT_FAILED}, {"verify", EXIT_FAILED},
+    };
+    for (size_t i = 0; code == EXIT_FINE && i < ARRAY_COUNT(reports); i++)
+        if (strcmp(verb, reports[i].name) == 0 && print_finish(verb) < 0)
+            return reports[i].failed;
+    return code;
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -53,7 +71,7 @@ int main(int argc, char **argv)
     if (is_help(argv[1])) {
         if (argc == 2 || is_help(argv[2]) || strcmp(argv[2], "all") == 0) {
             fputs(argc > 2 && !is_help(argv[2]) ? help_all : help_summary, stdout);
-            return EXIT_FINE;
+            return print_report("help", EXIT_FINE);
         }
         argv[1] = argv[2]; /* `paxfs help COMMAND` is `paxfs COMMAND --help` */
         argv[2] = (char *)"--help";
@@ -62,7 +80,7 @@ int main(int argc, char **argv)
     }
     if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0) {
         puts("paxfs " PAXFS_VERSION);
-        return EXIT_FINE;
+        return print_report("version", EXIT_FINE);
     }
     for (int i = 2; i < argc; i++)
         escape_read_path(argv[i]); /* every command accepts a path as it was printed */
@@ -70,7 +88,7 @@ int main(int argc, char **argv)
         if (strcmp(argv[1], verbs[i].name) != 0)
             continue;
         asking_set_command(verbs[i].name);
-        return verbs[i].run(argc - 1, argv + 1);
+        return check_output(verbs[i].name, verbs[i].run(argc - 1, argv + 1));
     }
     complain("unknown command '%s'; see paxfs --help, or paxfs help all", argv[1]);
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++)

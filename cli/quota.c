@@ -60,14 +60,8 @@ static int locate(struct target *t)
             complain("quota: %s: %s; check the path", t->dir, strerror(errno));
         return -ENOENT;
     }
-    char own[PATH_MAX];
-    if (locate_named("quota", path, NULL, true, t->state_dir, &t->ino) < 0 ||
-        (t->state && locate_state_dir(t->state, own) < 0))
-        return -ENOENT;
-    if (!t->state || strcmp(own, t->state_dir) == 0)
-        return 0;
-    complain("quota: %s is not on the mount of %s; omit --state", t->dir, t->state);
-    return -EINVAL;
+    int rc = locate_named("quota", path, t->state, true, t->state_dir, &t->ino);
+    return rc < 0 ? rc : 0;
 }
 
 /* ---- output ---- */
@@ -211,8 +205,7 @@ static int list_quotas(struct target *t)
     if ((t->dir ? locate(t) : locate_state_dir(t->state, t->state_dir)) < 0)
         return EXIT_FAILED;
     asking_catch_up_or_warn(t->state_dir);
-    int code = t->dir ? list_one(t, false) : list_all(t);
-    return print_finish("quota list") < 0 ? EXIT_FAILED : code;
+    return print_report("quota list", t->dir ? list_one(t, false) : list_all(t));
 }
 
 /* ---- set and remove ---- */
@@ -302,12 +295,17 @@ static int remove_quota(struct target *t)
 
 /* ---- take, release and share ---- */
 
+/* ownership_release() also succeeds if another command has taken or shared the quota meanwhile. */
 static int release(const struct target *t, struct ownership *o)
 {
     int rc = ownership_query(t->state_dir, t->ino, o);
-    if (rc || o->is_exclusive)
-        return rc ? rc : ownership_release(t->state_dir, t->ino, o->generation, o);
-    snprintf(o->error, sizeof o->error, "it is not exclusive; see %s", COMMAND("quota list"));
+    if (rc == 0 && o->is_exclusive)
+        rc = ownership_release(t->state_dir, t->ino, o->generation, o);
+    if (rc || (o->is_exclusive && !o->owner[0]))
+        return rc;
+    snprintf(o->error, sizeof o->error, "%s; see %s",
+             o->is_exclusive ? FORMATTED("%s has just taken it", o->owner) : "it is not exclusive",
+             COMMAND("quota list"));
     return -EINVAL;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/text/arguments.h"
 #include "base/escape.h"
+#include "cli/common/print.h"
 #include "cli/common/usage.h"
 #include "base/text/complain.h"
 #include "base/linux/mountinfo.h"
@@ -63,5 +64,5 @@ int command_recover(int argc, char **argv)
                "(see --help), run: paxfs recover "
                "--force-new-cluster --state %s\n",
                ESCAPED(SHELL_WORD(state)));
-    return EXIT_FINE;
+    return is_forced ? EXIT_FINE : print_report("recover", EXIT_FINE);
 }

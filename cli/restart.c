@@ -17,6 +17,7 @@
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/report.h"
+#include "cli/common/usage.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/holder/displaced.h"
 #include "mount-helper/mounting.h"
@@ -180,8 +181,7 @@ int command_restart(int argc, char **argv)
                                        {"timeout", .read = read_timeout, .into = &timeout_s},
                                        {"help", 'h', .print = usage}};
     arguments_read(argc, argv, options, RESTART_FAILED);
-    if (optind < argc)
-        given = argv[optind];
+    usage_take_state(argc, argv, &given, RESTART_FAILED);
     if (locate_state_dir(given, state_dir) < 0)
         return RESTART_FAILED;
     if (displaced_follow(state_dir)) {

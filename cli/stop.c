@@ -85,8 +85,7 @@ int command_stop(int argc, char **argv)
     const char *given = NULL;
     char state_dir[PATH_MAX], dir[PATH_MAX];
     usage_read_state(argc, argv, stop_usage, &given);
-    if (optind < argc)
-        given = argv[optind];
+    usage_take_state(argc, argv, &given, EXIT_FAILED);
     /* This command detaches the current directory, so a repetition would stop another filesystem.
      */
     if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)

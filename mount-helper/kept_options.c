@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <unistd.h>
 
 #include "base/escape.h"
 #include "base/linux/mountinfo.h"
@@ -203,4 +204,18 @@ void kept_options_find(const char *state_dir, const char *dir, char out[OPTIONS_
     struct mount_options kept = kept_options_parse(all);
     kept.flags |= kept_options_parse(listed).flags & RESTRICTIONS;
     print_short(kept, out);
+}
+
+bool kept_options_are_in_effect(const char *state_dir, const char *dir, const char *given)
+{
+    char actual[OPTIONS_TEXT_SIZE], wanted[OPTIONS_TEXT_SIZE];
+    kept_options_of_kernel(state_dir, dir, actual);
+    struct mount_options shown = kept_options_parse(actual), o = shown;
+    (void)kept_options_of_last(state_dir, dir, &o);
+    /* A remount can bypass the helper. fusermount3 adds nosuid and nodev to every mount. */
+    unsigned long mask = geteuid() == 0 ? RESTRICTIONS : MS_RDONLY | MS_NOEXEC;
+    o.flags = (o.flags & ~mask) | (shown.flags & mask);
+    print_short(o, actual);
+    kept_options_merge(actual, given, wanted);
+    return kept_options_have_same_effect(wanted, actual);
 }

@@ -23,6 +23,8 @@ bool kept_options_of_last(const char *state_dir, const char *dir, struct mount_o
 void kept_options_find(const char *state_dir, const char *dir, char out[OPTIONS_TEXT_SIZE]);
 /* Sets @out to the flags of the mount of @state_dir on @dir, dead or alive, or to "". */
 void kept_options_of_kernel(const char *state_dir, const char *dir, char out[OPTIONS_TEXT_SIZE]);
+/* Whether adding the options @given to those of the existing mount on @dir would change nothing. */
+bool kept_options_are_in_effect(const char *state_dir, const char *dir, const char *given);
 
 /* Sets @out to the options of @kept that @given does not override, followed by @given. The option
  * `defaults` overrides all. */

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "base/text/complain.h"
 
 /* Builds the tables for getopt_long(), which then returns the index in @table for a long option and
  * the letter for a short one. Returns the index of --help. */
@@ -30,12 +31,15 @@ static int fill(const struct argument *table, struct option *names, char *letter
     }
 }
 
-/* Returns 0, or -1 if the value is invalid. */
+/* Returns 0, or -1 after printing an error. */
 static int take(const struct argument *a)
 {
-    if (a->print) {
-        fputs(a->print, stdout);
+    if (a->print && fputs(a->print, stdout) != EOF && fflush(stdout) == 0)
         exit(0);
+    if (a->print) {
+        complain("cannot write to the standard output: %s; the output is incomplete",
+                 strerror(errno));
+        return -1;
     }
     if (a->flag)
         *a->flag = true;

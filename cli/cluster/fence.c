@@ -82,7 +82,7 @@ static int ask(const char *given, const char *host, bool is_on, bool as_json)
     print_value *print_text = host ? print_change : print_list;
     (as_json ? print_json : print_text)(stdout, &response.result);
     admin_response_deinit(&response);
-    return EXIT_FINE;
+    return host ? EXIT_FINE : print_report("fence", EXIT_FINE);
 }
 
 int command_fence(int argc, char **argv)

@@ -197,7 +197,7 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     else
         print_done(&response.result);
     admin_response_deinit(&response);
-    return EXIT_FINE;
+    return token[0] ? print_report("member", EXIT_FINE) : EXIT_FINE;
 }
 
 static int replace_in_name(const struct arguments *a, const char *state_dir)
@@ -311,8 +311,8 @@ static int list(const struct arguments *a, const char *state_dir)
 {
     asking_catch_up(state_dir);
     advice_set_arbiter(config_is_arbiter(state_dir));
-    return asking_print(state_dir, "status", NULL,
-                        a->json ? print_members_json : render_membership);
+    return print_report("member ls", asking_print(state_dir, "status", NULL,
+                                                  a->json ? print_members_json : render_membership));
 }
 
 static void read_arguments(int argc, char **argv, struct arguments *a)

@@ -22,10 +22,23 @@ static const char usage[] =
     "When all hosts run the new version, the feature level rises automatically within a minute;\n"
     "finish skips that delay. After it has risen, no host can be downgraded.\n";
 
-static void print_finished(FILE *out, const msgpack_object *result)
+/* A daemon of the previous version finds nothing to raise, and reports success. */
+static int finish(const char *state_dir)
 {
-    fprintf(out, "the cluster is at feature level %" PRIu64 ": the upgrade is finished\n",
-            admin_get_u64(result, "level", 0));
+    struct admin_response response;
+    if (asking_call(state_dir, "upgrade_finish", nullptr, &response) < 0)
+        return EXIT_FAILED;
+    uint64_t level = admin_get_u64(&response.result, "level", 0);
+    admin_response_deinit(&response);
+    if (level < level_known()) {
+        complain("upgrade finish: the cluster remains at feature level %" PRIu64
+                 ", because this host's daemon is older than the installed " PAXFS_VERSION
+                 "; run %s on each host, then repeat the command",
+                 level, COMMAND("restart"));
+        return EXIT_FAILED;
+    }
+    printf("the cluster is at feature level %" PRIu64 ": the upgrade is finished\n", level);
+    return EXIT_FINE;
 }
 
 static void print_versions(FILE *out, const msgpack_object *status)
@@ -62,6 +75,7 @@ int command_upgrade(int argc, char **argv)
     }
     if (locate_state_dir(given, state_dir) < 0)
         return EXIT_FAILED;
-    return finishes ? asking_print(state_dir, "upgrade_finish", NULL, print_finished)
-                    : asking_print(state_dir, "status", NULL, print_versions);
+    if (finishes)
+        return finish(state_dir);
+    return print_report("upgrade", asking_print(state_dir, "status", NULL, print_versions));
 }

@@ -300,7 +300,12 @@ int locate_named(const char *verb, const char *what, const char *given, bool fol
     *number = 0;
     bool is_file = what && !is_number(what, number);
     int rc = is_file ? locate_file(verb, what, follow, state_dir, number) : 0;
+    char named[PATH_MAX];
     if (rc == 0 && (!is_file || given))
-        rc = locate_state_dir(given, state_dir);
+        rc = locate_state_dir(given, is_file ? named : state_dir);
+    if (rc == 0 && is_file && given && strcmp(named, state_dir) != 0) {
+        complain("%s: %s is not on the mount of %s; omit --state", verb, what, given);
+        rc = -EINVAL;
+    }
     return rc < 0 ? rc : is_file;
 }

@@ -41,7 +41,7 @@ int locate_mounted(char *out);
  *
  * @verb    in whose name it complains
  * @what    NULL: nothing, then *number is 0
- * @given   as above; NULL with a file: the state directory of its mount
+ * @given   as above; with a file: NULL, or the state directory of its mount
  * @follow  of a symlink, what it leads to
  *
  * Returns 0; 1: *number is a file's inode; or -errno.

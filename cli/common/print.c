@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/exit_codes.h"
 #include "base/limits.h"
 #include "base/text/complain.h"
 #include "rpc/admin.h"
@@ -67,4 +68,9 @@ int print_finish(const char *command)
     complain("%s: cannot write to the standard output: %s; the output is incomplete", command,
              strerror(error));
     return -error;
+}
+
+int print_report(const char *command, int code)
+{
+    return code == EXIT_FINE && print_finish(command) < 0 ? EXIT_FAILED : code;
 }

@@ -21,5 +21,8 @@ void print_if_unchanged(bool is_changed);
 bool print_is_discarded(void);
 /* Flushes stdout. If any output was lost, complains on behalf of @command and returns -errno. */
 int print_finish(const char *command);
+/* Ends a command whose output is its result, and not only the confirmation of a change. Returns the
+ * exit code @code, or EXIT_FAILED in place of a success if print_finish() fails. */
+[[nodiscard]] int print_report(const char *command, int code);
 
 #endif

@@ -22,6 +22,7 @@
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "rpc/render/render.h"
 #include "state/fitness.h"
 
@@ -185,6 +186,11 @@ int starting_report(const char *verb, const char *state_dir, const char *news)
     bool has_status = daemon_status(state_dir, &status) == 0;
     if (!has_status && asking_report_exclusion(state_dir))
         return -EPERM;
+    if (!has_status && daemon_probe(state_dir) == -ENOENT && next_daemon_holder(state_dir) == 0) {
+        complain("%s: the daemon of %s has exited again; see its log, then run %s", verb, state_dir,
+                 COMMAND("start"));
+        return -ESRCH;
+    }
     if (news)
         advice_print(stdout, "%s", news);
     if (!has_status)

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
+#include "cli/common/print.h"
 #include "cli/common/usage.h"
 #include "base/text/complain.h"
 #include "mount-helper/daemon.h"
@@ -119,9 +120,16 @@ static int up_nodes(const struct dev_cluster *c, struct dev_node *nodes)
 static int up_keys(const struct dev_arguments *a, const struct dev_node *nodes, int count,
                    struct keyring *keys)
 {
-    for (int k = 0; k < count; k++)
-        if (dev_node_keys(&nodes[k], keys) == 0)
+    for (int k = 0; k < count; k++) {
+        if (dev_node_keys(&nodes[k], keys) < 0)
+            continue;
+        if (!a->plain_text || keys->count == 0)
             return 0;
+        complain("dev up: the cluster in %s is encrypted; omit --insecure-plain-text, or use another "
+                 "--dir",
+                 a->dir);
+        return -EEXIST;
+    }
     *keys = (struct keyring){0};
     int rc = a->plain_text ? 0 : keyring_renew(keys);
     if (rc < 0)
@@ -228,6 +236,12 @@ static int up(const struct dev_arguments *a, struct dev_node *nodes)
     int mounts = 0;
     for (int k = 0; k < count; k++)
         mounts += !config_is_arbiter(nodes[k].state);
+    if (a->arbiter && mounts == count) {
+        complain("dev up: the cluster in %s has no arbiter; use paxfs dev replace nK --arbiter, or "
+                 "another --dir",
+                 c.dir);
+        return EXIT_FAILED;
+    }
     printf("%d nodes are up, and the filesystem is mounted %d times:\n", count, mounts);
     for (int k = 0; k < count; k++)
         printf("  %-4s %-20s %s\n", nodes[k].name, nodes[k].address,
@@ -311,6 +325,8 @@ static int dev_status(const struct dev_arguments *a)
     }
     if (a->json)
         puts("]");
+    if (print_finish("dev status") < 0)
+        return STATUS_NO_DAEMON;
     return best == STATUS_FINE && worst > best ? STATUS_DEGRADED : best;
 }
 
@@ -320,7 +336,7 @@ static int dev_verify(const struct dev_arguments *a)
     struct dev_node n;
     if (dev_cluster_open(a->dir, &c) < 0 || dev_cluster_running(&c, 0, &n) < 0)
         return EXIT_FAILED;
-    return report_verify(n.state, a->json);
+    return print_report("dev verify", report_verify(n.state, a->json));
 }
 
 /* Never across a mount: what is below one is the cluster's, not ours to delete. */
@@ -411,22 +427,50 @@ static void read_arguments(int argc, char **argv, struct dev_arguments *a)
         usage_refuse(usage, EXIT_FAILED);
 }
 
+enum { OPERAND = 1, BASE = 2, PLAIN_TEXT = 4, ARBITER = 8, DELETE = 16 };
+
+/* Returns an argument that is not among those @accepted, or NULL. */
+static const char *find_unexpected(const struct dev_arguments *a, unsigned accepted)
+{
+    if (a->operand && !(accepted & OPERAND))
+        return a->operand;
+    if (a->port && !(accepted & BASE))
+        return "--base";
+    if (a->plain_text && !(accepted & PLAIN_TEXT))
+        return "--insecure-plain-text";
+    if (a->arbiter && !(accepted & ARBITER))
+        return "--arbiter";
+    return a->delete && !(accepted & DELETE) ? "--delete" : nullptr;
+}
+
 int command_dev(int argc, char **argv)
 {
     static const struct {
         const char *name;
         int (*run)(const struct dev_arguments *a);
+        unsigned accepted;
     } verbs[] = {
-        {"up", dev_up},         {"kill", dev_kill},       {"start", dev_start}, {"stop", dev_stop},
-        {"status", dev_status}, {"verify", dev_verify},   {"down", dev_down},   {"add", dev_add},
-        {"remove", dev_remove}, {"replace", dev_replace},
+        {"up", dev_up, OPERAND | BASE | PLAIN_TEXT | ARBITER},
+        {"kill", dev_kill, OPERAND},
+        {"start", dev_start, OPERAND},
+        {"stop", dev_stop, OPERAND},
+        {"status", dev_status, 0},
+        {"verify", dev_verify, 0},
+        {"down", dev_down, DELETE},
+        {"add", dev_add, ARBITER},
+        {"remove", dev_remove, OPERAND},
+        {"replace", dev_replace, OPERAND | ARBITER},
     };
     struct dev_arguments a = {.dir = DEFAULT_DIR};
     read_arguments(argc, argv, &a);
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++) {
         if (strcmp(arguments_verb(a.verb), verbs[i].name) != 0)
             continue;
-        return verbs[i].run(&a);
+        const char *unexpected = find_unexpected(&a, verbs[i].accepted);
+        if (!unexpected)
+            return verbs[i].run(&a);
+        complain("dev %s: unexpected argument '%s'; see paxfs dev --help", a.verb, unexpected);
+        return EXIT_FAILED;
     }
     complain("dev: unknown subcommand '%s'; see paxfs dev --help", a.verb);
     return EXIT_FAILED;

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/text/arguments.h"
 #include "cli/common/asking.h"
@@ -39,6 +40,34 @@ static int break_locks(const char *state_dir, uint64_t ino)
     return EXIT_FINE;
 }
 
+static int read_file(char *text, void *into)
+{
+    const char **file = into;
+    if (*file) {
+        complain("locks: --break was given twice; run the command once for each file");
+        return -EINVAL;
+    }
+    *file = text;
+    return 0;
+}
+
+/* Whether the inode number @ino, written as @text, is also the name of another file. */
+static bool is_ambiguous(const char *text, uint64_t ino)
+{
+    struct mountinfo mount;
+    struct stat status;
+    if (!locate_current(&mount))
+        return false;
+    if (locate_await_quorum(text) < 0)
+        return true;
+    if (stat(text, &status) < 0 || status.st_ino == ino)
+        return false;
+    complain("locks: %s is both an inode number and the name of a file; write ./%s for the file, or "
+             "run the command in another directory",
+             text, text);
+    return true;
+}
+
 int command_locks(int argc, char **argv)
 {
     const char *state = NULL, *file = NULL;
@@ -48,17 +77,19 @@ int command_locks(int argc, char **argv)
     const struct argument options[] = {
         {"state", .text = &state},
         {"json", .flag = &json},
-        {"break", .text = &file},
+        {"break", .read = read_file, .into = &file},
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     usage_end(argc, argv, EXIT_FAILED);
-    if (locate_named("locks", file, state, true, state_dir, &ino) < 0)
+    int is_path = locate_named("locks", file, state, true, state_dir, &ino);
+    if (is_path < 0 || (file && !is_path && is_ambiguous(file, ino)))
         return EXIT_FAILED;
     if (file)
         return break_locks(state_dir, ino);
     if (!asking_catch_up(state_dir) && !json)
         complain("warning: this host has no quorum or is behind, so the list may be out of date; "
                  "run the command on another host");
-    return asking_print(state_dir, "locks", NULL, json ? print_json : render_locks);
+    return print_report("locks",
+                        asking_print(state_dir, "locks", NULL, json ? print_json : render_locks));
 }

@@ -3,6 +3,7 @@
 #include "cli/common/commands.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "base/text/complain.h"
 #include "cli/common/locate.h"
 #include "cli/inspect/render_trace.h"
+#include "mount-helper/daemon.h"
 
 static const char usage[] =
     "usage: paxfs trace SLOT                   show when a log slot was proposed, accepted, "
@@ -28,6 +30,19 @@ static const char usage[] =
 static void await_slot(const char *path)
 {
     (void)lgetxattr(path, "paxfs.slot", NULL, 0);
+}
+
+static bool is_in_future(const char *state_dir, uint64_t slot)
+{
+    struct admin_response status;
+    if (!asking_catch_up(state_dir) || daemon_status(state_dir, &status) < 0)
+        return false; /* the slot may be waiting for a quorum */
+    uint64_t last = admin_get_u64(&status.result, "slot_applied", UINT64_MAX);
+    admin_response_deinit(&status);
+    if (slot > last)
+        complain("trace: slot %" PRIu64 " does not exist yet; the last slot is %" PRIu64, slot,
+                 last);
+    return slot > last;
 }
 
 int command_trace(int argc, char **argv)
@@ -57,7 +72,15 @@ int command_trace(int argc, char **argv)
     pack_map(&params, number ? 1 : 0);
     if (number)
         pack_key_u64(&params, is_file ? "inode" : "slot", number);
-    int code = asking_print(state_dir, "trace", &params, json ? print_json : render_trace);
+    struct admin_response response;
+    int rc = asking_call(state_dir, "trace", &params, &response);
     buffer_deinit(&params);
-    return code;
+    if (rc < 0)
+        return EXIT_FAILED;
+    bool exists = is_file || admin_get_bool(&response.result, "known", false) ||
+                  !is_in_future(state_dir, number);
+    if (exists)
+        (json ? print_json : render_trace)(stdout, &response.result);
+    admin_response_deinit(&response);
+    return exists ? EXIT_FINE : EXIT_FAILED;
 }

@@ -1,9 +1,12 @@
 #include "node/locks/locks.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/read/lock_query.h"
@@ -133,12 +136,37 @@ void locks_on_request(void *host, struct admin_request *r, const msgpack_object 
     buffer_deinit(&b);
 }
 
+struct breaking {
+    struct host *host;
+    struct admin_request *request;
+    uint64_t ino;
+};
+
+static bool lacks_inode(const struct host *h, uint64_t ino)
+{
+    struct store_reader *reader;
+    struct fs_attr attr;
+    if (store_look(h->store, &reader) < 0)
+        return false;
+    int rc = store_getattr(reader, ino, &attr);
+    store_look_end(reader);
+    return rc == -ESTALE;
+}
+
 static void on_broken(void *context, int error, const struct fs_outcome *outcome)
 {
-    struct admin_request *r = context;
+    const struct breaking breaking = *(struct breaking *)context;
+    struct admin_request *r = breaking.request;
     struct buffer b = {0};
+    free(context);
     if (error || outcome->error) {
         operator_reply_error(r, error ? error : -outcome->error);
+        return;
+    }
+    if (outcome->offset == 0 && lacks_inode(breaking.host, breaking.ino)) {
+        admin_reply_error(r, FORMATTED("locks: no file outside .paxfs has the inode number %" PRIu64
+                                       "; for the locked files, see %s",
+                                       breaking.ino, COMMAND("locks")));
         return;
     }
     pack_map(&b, 1);
@@ -150,8 +178,12 @@ static void on_broken(void *context, int error, const struct fs_outcome *outcome
 void locks_on_break(void *host, struct admin_request *r, const msgpack_object *params)
 {
     struct fs_command c = {.op = FS_LOCK_BREAK, .ino = admin_get_u64(params, "inode", 0)};
-    if (c.ino == 0)
+    if (c.ino == 0) {
         admin_reply_error(r, "locks: no file was specified");
-    else
-        operator_submit(host, r, &c, on_broken, r);
+        return;
+    }
+    struct breaking *breaking = malloc(sizeof *breaking);
+    ASSERT(breaking);
+    *breaking = (struct breaking){host, r, c.ino};
+    operator_submit(host, r, &c, on_broken, breaking);
 }

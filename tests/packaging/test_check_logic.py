@@ -163,7 +163,7 @@ def the_check_reports_each_increase_of_incidents_once():
         has(QUIET, n1=2, n2=1)
         assert not host.output and "incidents on n1 n2" in (host.root / "run/motd.d/paxfs").read_text(), host.output
         refusal = host.write("refuse", "")
-        has(QUIET, n1=3)
+        has(FAILED, n1=3)
         refusal.unlink()
         has(ONLY_MAILED, QUIET, n1=3)
         (host.root / "bin/sendmail").rename(host.root / "sendmail")

@@ -119,7 +119,7 @@ def remedies_and_repeated_mounts_keep_the_mount_options(c):
         m.paxfs(1, "stop")
         m.paxfs(1, "start")
         m.check_options(1, "rw,nosuid,nodev,noexec")
-        m.follow(m.sh("paxfs mount %s %s -o ro" % (state(1), mnt(1))), "umount")
+        m.follow(m.sh("paxfs mount %s %s -o ro" % (state(1), mnt(1)), 32), "umount")
         m.sh("paxfs mount %s %s -o defaults" % (state(1), mnt(1)))
         m.check_options(1, "rw")
 
