@@ -5,7 +5,7 @@ from harness import check
 from outages import paxfs
 
 
-def run_late(c, line, marker, meanwhile):
+def run_late(c, line, marker, meanwhile, expect=0):
     """Runs @line on n1, and delays its request that contains @marker until @meanwhile has returned."""
     path, moved, delayed = c.state(1, "admin.sock"), c.state(1, "moved.sock"), []
 
@@ -26,7 +26,7 @@ def run_late(c, line, marker, meanwhile):
         with concurrent.futures.ThreadPoolExecutor() as pool, socket.socket(socket.AF_UNIX) as listener:
             listener.bind(path)
             listener.listen()
-            command = pool.submit(paxfs, c, 1, *line.split())
+            command = pool.submit(paxfs, c, 1, *line.split(), expect=expect)
             while not command.done():
                 if select.select([listener], [], [], 0.01)[0]:
                     relay(listener.accept()[0])

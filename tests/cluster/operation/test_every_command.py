@@ -1,8 +1,9 @@
-"""Runs every line of `paxfs help all` where it cannot work. It must succeed, or end with the true cause."""
-import contextlib, itertools, json, os, re, shutil, subprocess, tempfile, threading
+"""Runs every line of `paxfs help all` where it cannot work. It must have its effect, or fail with the true cause."""
+import contextlib, itertools, json, os, re, shlex, shutil, subprocess, tempfile, threading
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
+from command_table import TABLE, name_of
 from harness import BIN, PATIENCE, PAXFS, Cluster, check, free_port, run, test, wait_end, wait_until
 
 # These change the situation of the other commands, or lock the state directory, so each gets its own cluster.
@@ -60,10 +61,10 @@ def create_operands(c, top):
         run(PAXFS, "backup", "run", os.path.join(top, name))
 
 
-def run_all(c, prepare, cause, special, user=()):
+def run_all(c, prepare, cause, special, user=(), must_fail=lambda form: False):
     """@prepare puts n1 of the cluster that it receives into the situation that the pattern @cause names.
     @special maps the start of a command to another pattern, where the true cause differs."""
-    def attempt(line):
+    def attempt(form, line):
         limit = 15 if line[0] in WAITING else LIMIT_S * PATIENCE
         for words in line, line[:-2]:
             done = subprocess.run(["timeout", "-k2", str(limit), *user, program, *words], cwd=top, text=True,
@@ -73,7 +74,7 @@ def run_all(c, prepare, cause, special, user=()):
         has_ended = 0 <= done.returncode < 124 or words[0] in WAITING
         expected = next((special[start] for start in special if re.match(start, " ".join(words))), cause)
         names_cause = re.search(expected, " ".join(done.stdout.split())) and "usage: paxfs" not in done.stdout
-        if done.returncode != 0 and not (has_ended and names_cause):
+        if must_fail(form) if done.returncode == 0 else not (has_ended and names_cause):
             return "paxfs %s: exit %d: %s" % (" ".join(words), done.returncode, done.stdout[:400])
         return None
 
@@ -87,7 +88,7 @@ def run_all(c, prepare, cause, special, user=()):
             if words[0] == "mount":
                 run(PAXFS, "umount", own.mnt(1))
             prepare(own)
-            problem = attempt(line)
+            problem = attempt(words, line)
             own.check_no_assertion()
             return problem
         finally:
@@ -103,11 +104,95 @@ def run_all(c, prepare, cause, special, user=()):
             shutil.copy(os.path.join(BIN, name), top)
         program = os.path.join(top, "paxfs")
         create_operands(c, top)
-        lines = [command_line(c, top, number, words) for number, words in enumerate(forms) if words not in separate]
+        together = [words for words in forms if words not in separate]
+        lines = [command_line(c, top, number, words) for number, words in enumerate(together)]
         prepare(c)
         with ThreadPoolExecutor(16) as clients, ThreadPoolExecutor(4) as clusters: # the daemon accepts 32 clients
-            problems = list(itertools.chain(clients.map(attempt, lines), clusters.map(attempt_separately, separate)))
+            problems = list(itertools.chain(clients.map(attempt, together, lines),
+                                            clusters.map(attempt_separately, separate)))
     check(not any(problems), "\n".join(filter(None, problems)))
+
+
+def run_line(c, top, words, stdout=subprocess.PIPE):
+    """Runs a command for n1. Returns its exit code and its errors."""
+    target = ["--dir", c.dir] if words[0] == "dev" else ["--state", c.state(1)]
+    if "--state" in words or "--dir" in words or words[-1] == "--" or STATELESS.match(" ".join(words)):
+        target = []
+    words = [*words, *target]
+    at = words.index("--state") if "--state" in words else len(words)
+    for line in words, words[:at] + words[at + 2:]:
+        done = subprocess.run([PAXFS, *line], cwd=top, text=True, timeout=LIMIT_S * PATIENCE, check=False,
+                              stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE)
+        if "option '--state' is not valid" not in done.stderr:
+            break
+    return done.returncode, done.stderr
+
+
+def lines_of(c, top, column):
+    """Yields the command lines in a column of TABLE."""
+    def expand(word):
+        word = c.state(1) if word == "STATE" else word
+        return {"@": c.mnt(1), "%": top}.get(word[:1], word[:1]) + word[1:]
+
+    for name, row in TABLE.items():
+        for arguments in getattr(row, column):
+            yield [*name.split(), *map(expand, shlex.split(arguments))]
+
+
+@contextlib.contextmanager
+def table_operands(c):
+    with tempfile.TemporaryDirectory() as top:
+        create_operands(c, top)
+        os.mkdir(c.mnt(1, "limited"))
+        run(PAXFS, "quota", "set", c.mnt(1, "limited"), "--bytes", "1M")
+        run(PAXFS, "restore", top + "/backup", "--new-cluster", "--state", top + "/stopped",
+            "--listen", "127.0.0.4:%d" % c.port)
+        yield top
+
+
+@test(up=False, verify=False)
+def every_command_has_a_row_in_the_table(c):
+    names = {name_of(words) for words in synopses()}
+    check(names <= TABLE.keys(), "add to command_table.py: %s" % sorted(names - TABLE.keys()))
+    check(all(row.wrong for row in TABLE.values()), "a command has no wrong arguments")
+
+
+@test(limit=300)
+def every_command_fails_with_a_wrong_or_surplus_argument(c):
+    def describe():
+        status = c.status(1)
+        check(status, "n1 has stopped")
+        return ([c.pid(k) for k in c.numbers()], [(m["name"], m["address"]) for m in status["members"]],
+                [v["name"] for v in status["membership"]["invited"]], outages.paxfs(c, 1, "fence", "--list").output)
+
+    with table_operands(c) as top:
+        lines = list(lines_of(c, top, "wrong"))
+        for number, words in enumerate(synopses()):
+            line = command_line(c, top, number, words)
+            lines.append([*line, "--surplus"])
+            if words[:2] != ("snapshot", "delete"): # it deletes the snapshots that exist
+                lines.append([*line, "surplus", "surplus"])
+        before, problems = describe(), []
+        for line in lines:
+            code, errors = run_line(c, top, line)
+            if code <= 0:
+                problems.append("paxfs %s: exit %d: %s" % (shlex.join(line), code, errors[:200]))
+        check(not problems, "\n".join(problems))
+        check(describe() == before, "the cluster was %s, and is now %s" % (before, describe()))
+
+
+@test(limit=300)
+def every_report_fails_if_its_output_cannot_be_written(c):
+    with table_operands(c) as top, open("/dev/full", "w") as full:
+        problems = []
+        for line in *lines_of(c, top, "reports"), ["help", "all"], ["--version"], ["member", "--help"]:
+            code, errors = run_line(c, top, line, full)
+            has_verdict = line[0] == "doctor" and code == 1 # about this machine
+            if code <= 0 or not (has_verdict or re.search("standard output|No space left", errors)):
+                problems.append("paxfs %s: exit %d: %s" % (shlex.join(line), code, errors[:200]))
+        check(not problems, "\n".join(problems))
+        for line in ["fence", "n3"], ["unfence", "n3"], ["config", "set", "ahead", "off"], ["restart"]:
+            check(run_line(c, top, line, full)[0] == 0, "%s fails, although only its confirmation is lost" % line)
 
 
 @test(verify=False, limit=400)
@@ -116,7 +201,8 @@ def without_a_quorum_every_command_names_that_cause(c):
         c.kill(2)
         c.kill(3)
         wait_until(lambda: "no_leader" in outages.reasons(c, 1), 20, "n1 has no quorum")
-    run_all(c, end_quorum, "quorum|majority", {"fsck|recover": "daemon is (running|using)"})
+    run_all(c, end_quorum, "quorum|majority", {"fsck|recover": "daemon is (running|using)"},
+            must_fail=lambda form: TABLE[name_of(form)].needs_quorum)
 
 
 @test(verify=False, limit=240)
