@@ -6,7 +6,7 @@
 #include "base/disk.h"
 #include "base/note.h"
 #include "base/text/advice.h"
-#include "state/config.h"
+#include "state/config_internal.h"
 #include "state/cover.h"
 #include "state/known.h"
 
@@ -42,11 +42,12 @@ static bool advise_superseded(const char *dir, const struct config *c, char out[
 int config_open_covered(const char *dir, const struct config *c, char mount_point[PATH_MAX])
 {
     struct config other;
+    struct config_complaint silently = {nullptr, 0};
     int hidden = cover_open_hidden(dir, mount_point);
     if (hidden < 0)
         return -1;
     if (disk_check_place(hidden, ANCHORED(dir)) < 0 && faccessat(hidden, "copied", F_OK, 0) < 0 &&
-        config_load_any_copy(FORMATTED("/proc/self/fd/%d", hidden), &other, nullptr, 0) == 0 &&
+        config_read(FORMATTED("/proc/self/fd/%d", hidden), &other, &silently) == 0 &&
         other.node_id == c->node_id)
         return hidden;
     close(hidden);

@@ -10,7 +10,8 @@ CALL = re.compile(r"(?<![\w.>])(f?open|creat|opendir|scandir|nftw|l?stat|statv?f
 # The number of calls without ANCHORED() in each file. Calls whose path is a literal are not counted.
 EXCEPTIONS = {
     # They check where the path leads now.
-    "base/disk.c": 1, "node/main.c": 1, "state/cover.c": 2, "state/wal/wal_probe.c": 2,
+    "base/disk.c": 1, "node/integrity/cover_guard.c": 1, "node/main.c": 1, "state/cover.c": 2,
+    "state/wal/wal_probe.c": 2,
     # Only commands make these calls, and they do not write to a running daemon's directory.
     "fs/store/maintenance/fsck.c": 3, "state/config_make.c": 4, "state/wal/fsck.c": 1,
     # fault_watch() has anchored the path.
