@@ -183,10 +183,9 @@ def transaction_locks_survive_a_crash_of_the_daemon(c):
         owner.lock_locally(F_RDLCK, 123)
 
 
-@test(up=False)
-def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
+def check_locks_across_upgrade(c, commit):
     outages.need_takeover()
-    previous = releases.released_programs(c, releases.LAST)
+    previous = releases.released_programs(c, commit)
     previous.up()
     previous.command(1, "ahead", "off")
     host = releases.Installation(c, 2, os.path.dirname(previous.paxfs))
@@ -197,6 +196,16 @@ def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
         check(second.errno(F_WRLCK, WRITE_BYTE) == errno.EAGAIN, "the lock of the old daemon is ignored")
         first.lock(F_UNLCK, WRITE_BYTE)
         second.lock_locally(F_WRLCK, WRITE_BYTE)
+
+
+@test(up=False)
+def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
+    check_locks_across_upgrade(c, releases.LAST)
+
+
+@test(up=False)
+def the_transaction_locks_of_version_1_0_0_survive_an_upgrade(c):
+    check_locks_across_upgrade(c, releases.LAST_OF_15)
 
 
 @test(up=False)

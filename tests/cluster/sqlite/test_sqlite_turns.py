@@ -459,10 +459,10 @@ def the_end_of_the_mount_ends_the_wait(c):
 
 
 @test(up=False)
-def a_host_takes_turns_with_one_of_the_last_release(c):
+def a_host_takes_turns_with_one_of_version_1_0_0(c):
     """The old host waits at FILE-shm, for 10 s and with a lock on the main file."""
     old, orders = FIRST, []
-    releases.up_with_old_host(c, releases.LAST, 15, old)
+    releases.up_with_old_host(c, releases.LAST_OF_15, 15, old)
     with Services() as services:
         first = open_first(c, services, orders, k=old)
         second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
