@@ -17,6 +17,7 @@
 #include "cli/backup/outside.h"
 #include "cli/backup/verbs.h"
 #include "cli/common/locate.h"
+#include "cli/common/print.h"
 #include "cli/common/snapshot_pair.h"
 #include "cli/common/usage.h"
 #include "base/text/complain.h"
@@ -194,7 +195,7 @@ int command_backup(int argc, char **argv)
         return EXIT_FAILED;
     bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
     if (may_read && strcmp(words[0], "verify") == 0 && !to && !is_recursive && !salvages)
-        return backup_verify(words + 1, count - 1, as_json);
+        return print_report("backup verify", backup_verify(words + 1, count - 1, as_json));
     if (as_json)
         usage_refuse(usage, EXIT_FAILED);
     if (may_read && strcmp(words[0], "ls") == 0 && !to)

@@ -15,6 +15,7 @@
 #include "cli/backup/run.h"
 #include "cli/common/host_name.h"
 #include "cli/common/locate.h"
+#include "cli/common/print.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/jobs.h"
@@ -132,7 +133,7 @@ static int list(int argc, char **argv)
         {"help", 'h', .print = usage},
     };
     const char *path = read_operand(argc, argv, options);
-    return backup_list(path, as_json);
+    return print_report("backup list", backup_list(path, as_json));
 }
 
 static int print_plan(const struct catalog *c)

@@ -109,7 +109,7 @@ int snapshot_schedule(int argc, char **argv)
     if (fetch_schedule(o.state_dir, keep) < 0)
         return EXIT_FAILED;
     if (optind == argc)
-        return print_schedule(keep, NULL, o.as_json);
+        return print_report("snapshot schedule", print_schedule(keep, NULL, o.as_json));
     uint64_t now[TREE_SNAPSHOT_RULES] = {0};
     enum fs_set_verdict verdict;
     if (snapshot_client_schedule(o.state_dir, wanted, &verdict) < 0 ||
@@ -190,7 +190,8 @@ int snapshot_access(int argc, char **argv)
     uint64_t gid = admin_get_u64(&list.result, "gid", 0), previous_gid = gid;
     admin_response_deinit(&list);
     if (optind == argc)
-        return print_access(read_access(text), gid, NULL, o.as_json);
+        return print_report("snapshot access",
+                            print_access(read_access(text), gid, NULL, o.as_json));
     char *group = argv[optind + 1];
     if (!group && (group = strchr(argv[optind], ':')))
         *group++ = '\0';
