@@ -425,9 +425,11 @@ static enum ending ending_of_close(const struct sqlite_buffer *b, struct locked_
     return b->lock.ino == file.ino ? ENDS_WRITE_LOCK : ENDS_OTHER_LOCK;
 }
 
+/* If the close is resent, the previous daemon has already forgotten the locks that it ends. */
 void sqlite_frames_on_close(struct frontend *f, uint64_t ino, uint64_t owner)
 {
-    if (f->sqlite.frames->count > 0 && locked_has_owner(f->locked, ino, owner))
+    if (f->sqlite.frames->count > 0 &&
+        (worker_self()->asked.is_repeat || locked_has_owner(f->locked, ino, owner)))
         end_each(f, ending_of_close, (struct locked_key){.ino = ino, .owner = owner});
 }
 

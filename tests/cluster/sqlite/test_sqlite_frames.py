@@ -208,6 +208,21 @@ def an_unlock_waits_for_a_majority_to_have_the_frames_also_across_a_crash(c):
         c.start(2)
 
 
+@test()
+def a_close_that_a_crash_interrupts_still_sends_the_frames(c):
+    outages.need_takeover()
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services)
+        w.collect()
+        with outages.cut(c, 2):
+            w.process.begin(os.close, w.fd)
+            await_call(c, w.process)
+            outages.signal_and_await(c, 2, signal.SIGKILL, "resumed")
+        w.process.result()
+        check(w.is_sent(), "the locks have ended before the frames were sent")
+
+
 def check_successor(c, event):
     """The idle writer's host does not know of the broken lock at the time of @event."""
     prepare(c)
