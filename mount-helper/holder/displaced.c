@@ -71,13 +71,20 @@ static bool find(const char *state_dir, struct held_dir *held)
     return process != 0 && read_held(process, held);
 }
 
+/* The daemon keeps looking up this name. It must not lead through a directory that ".." leaves
+ * again, which can be the daemon's own mount point. */
 static void remember_alias(const char *given, const char *dir)
 {
-    char current[PATH_MAX] = "";
-    if (strcmp(given, dir) == 0 || (given[0] != '/' && !getcwd(current, sizeof current)))
+    char start[PATH_MAX], real[PATH_MAX];
+    size_t size = given[0] == '/';
+    for (const char *at = given; (at = strstr(at, "..")); at++)
+        if ((at == given || at[-1] == '/') && (at[2] == '/' || at[2] == '\0'))
+            size = (size_t)(at + 2 - given);
+    (void)snprintf(start, sizeof start, "%.*s", (int)size, given);
+    if (strcmp(given, dir) == 0 || !realpath(size ? start : ".", real))
         return;
-    bool fits = snprintf(alias.name, sizeof alias.name, "%s%s%s", current, current[0] ? "/" : "",
-                         given) < (int)sizeof alias.name;
+    bool fits = snprintf(alias.name, sizeof alias.name, "%s/%s", real[1] ? real : "",
+                         given + size + (given[size] == '/')) < (int)sizeof alias.name;
     (void)snprintf(alias.dir, sizeof alias.dir, "%s", fits ? dir : "");
 }
 

@@ -105,6 +105,21 @@ def a_copy_behind_a_changed_symbolic_link_is_refused_until_it_is_recovered(c):
 
 
 @test(nodes=1)
+def a_relative_name_is_not_watched_through_the_directory_of_the_command(c):
+    link, current = c.state(1) + ".link", c.state(1) + ".current"
+    os.symlink(c.state(1), link)
+    os.mkdir(current)
+    c.stop(1)
+    run(PAXFS, "mount", "../" + os.path.basename(link), c.mnt(1), cwd=current)
+    os.rmdir(current) # if it were the mount point, the daemon would call its own mount
+    copy = outdated_copy(c)
+    run("ln", "-sfn", copy, link)
+    paxfs(c, "stop")
+    check(os.path.exists(copy + "/copied"), "the copy is not marked")
+    check_has_later_file(c)
+
+
+@test(nodes=1)
 def a_frozen_copy_delays_no_call_and_no_stop(c):
     c.give_disk(2, 512 * MIB)
     run("cp", "-aT", outdated_copy(c), c.state(2))
