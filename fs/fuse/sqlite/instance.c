@@ -26,11 +26,26 @@ static void add_lock(void *context, uint64_t ino, const struct lock *l, bool is_
         w->has_open_lock |= ino == w->writer.ino && (l->as.flags & FS_LOCK_ONE_HOST);
 }
 
+/* The broken lock may be on another database of the process. True if that cannot be decided. */
+static bool has_lost_main_file(struct store_reader *reader, struct writer_locks w)
+{
+    char name[FILE_NAME_MAX + 2]; /* of FILE-shm, after a slash */
+    uint64_t dir;
+    struct fs_attr file;
+    if (store_name(reader, w.writer.ino, &dir, name) < 0)
+        return true;
+    size_t size = sqlite_main_name_size(name + 1);
+    w.has_lost_main_lock = false;
+    return size == 0 || store_lookup(reader, dir, name + 1, size, &file) < 0 ||
+           store_file_locks(reader, file.ino, add_lock, &w) < 0 || w.has_lost_main_lock;
+}
+
 bool sqlite_instance_has_database(const struct frontend *f, struct store_reader *reader,
                                   struct locked_key writer)
 {
     struct writer_locks w = {.node = f->config.node_id, .writer = writer};
-    return store_locks(reader, add_lock, &w) == 0 && w.has_open_lock && !w.has_lost_main_lock;
+    return store_locks(reader, add_lock, &w) == 0 && w.has_open_lock &&
+           !(w.has_lost_main_lock && has_lost_main_file(reader, w));
 }
 
 /* The kernel has the latest index, unless it has written that page back and dropped it. An index

@@ -9,7 +9,7 @@
 
 #include "fs/fuse/frontend_call.h"
 
-/* @reader has the open lock of @writer, and none of its locks on a main file is broken or revoked.
+/* @reader has the open lock of @writer, and none of its locks on FILE is broken or revoked.
  * Unlike fs/fuse/tables/locked.h, the store knows that until the writer's unlocks are applied. */
 bool sqlite_instance_has_database(const struct frontend *f, struct store_reader *reader,
                                   struct locked_key writer);

@@ -108,6 +108,11 @@ class Writer(User):
     def is_sent(self):
         return trees.read(self.c.mnt(3, self.name)) == self.written
 
+    def lock_main_file(self, name):
+        fd = self.process.call(os.open, self.c.mnt(2, name), os.O_RDWR | os.O_CREAT)
+        self.process.call(range_command, fd, F_SETLK, F_RDLCK, 0x40000002, 510)
+        return fd
+
     def collect(self):
         self.append()
         check(not self.is_sent(), "an uncommitted frame was not collected")
@@ -177,8 +182,7 @@ def the_frames_of_a_killed_writer_precede_the_end_of_each_of_its_locks(c):
     prepare(c)
     with Services() as services:
         w = Writer(c, services)
-        main = w.process.call(os.open, c.mnt(2, "db"), os.O_RDWR | os.O_CREAT)
-        w.process.call(range_command, main, F_SETLK, F_RDLCK, 0x40000002, 510)
+        main = w.lock_main_file("db")
         w.collect()
         w.process.call(os.close, main)
         check(w.is_sent(), "a successor that locks only the main file would miss frames")
@@ -223,16 +227,17 @@ def a_close_that_a_crash_interrupts_still_sends_the_frames(c):
         check(w.is_sent(), "the locks have ended before the frames were sent")
 
 
-def check_successor(c, event):
+def check_successor(c, event, broken="db-shm"):
     """The idle writer's host does not know of the broken lock at the time of @event."""
     prepare(c)
     with Services() as services:
         w = Writer(c, services)
         other = w.process.fork()
+        w.lock_main_file("db")
         w.collect()
         commits = os.urandom(len(w.written))
         with outages.cut(c, 2):
-            run(PAXFS, "locks", "--break", c.mnt(3, "db-shm"))
+            run(PAXFS, "locks", "--break", c.mnt(3, broken))
             with open(c.mnt(3, w.name), "r+b") as f:
                 f.write(commits)
             event(w, other)
@@ -259,6 +264,11 @@ def an_unlock_sends_no_frames_after_a_broken_lock(c):
 
 
 @test()
+def a_kill_sends_no_frames_after_a_broken_lock_of_the_main_file(c):
+    check_successor(c, lambda w, _: (w.process.kill(), await_call(c, w.process)), "db")
+
+
+@test()
 def a_read_sends_no_frames_after_a_broken_lock(c):
     check_successor(c, lambda w, other: (other.begin(trees.read, c.mnt(2, w.name)), await_call(c, other)))
 
@@ -272,6 +282,20 @@ def stat_sends_no_frames_after_a_broken_lock(c):
 def a_restart_sends_no_frames_after_a_broken_lock(c):
     outages.need_takeover()
     check_successor(c, lambda *_: outages.signal_and_await(c, 2, signal.SIGKILL, "resumed"))
+
+
+@test()
+def a_broken_lock_of_another_database_discards_no_frames(c):
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services)
+        w.lock_main_file("db")
+        other = w.lock_main_file("other")
+        run(PAXFS, "locks", "--break", c.mnt(2, "other"))
+        w.collect()
+        w.process.call(os.close, other)
+        w.append(True)
+        check(w.is_sent(), "frames are lost")
 
 
 @test()
