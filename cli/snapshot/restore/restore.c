@@ -154,11 +154,14 @@ static int check_ends(const struct restore *r, int from, const char *name, int t
     return -1;
 }
 
-static void suggest_in_place(const struct restore *r, const char *cause)
+static void suggest_room(const struct restore *r, const char *cause)
 {
     if (r->may_replace)
         complain("%s. Make room for both versions of %s, or stop the programs that use it and "
                  "restore it as root with --in-place, which is not atomic",
+                 cause, r->target.path);
+    else
+        complain("%s. Make room for %s, or give --to a name outside that quota or filesystem",
                  cause, r->target.path);
 }
 
@@ -170,12 +173,12 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     struct running_job job = {.state_dir = NULL};
     int rc = staging_create(&staging, to);
     if (disk_space_ran_out(rc))
-        suggest_in_place(r, "the quota or the filesystem is full, so nothing was restored");
+        suggest_room(r, "the quota or the filesystem is full, so nothing was restored");
     if (rc < 0)
         return -1;
     rc = staging_copy(&staging, from, name);
     if (rc < 0 && rc != -EINTR)
-        suggest_in_place(r, "the quota or the filesystem may be full");
+        suggest_room(r, "the quota or the filesystem may be full");
     if (rc == 0 && sees_quotas)
         rc = jobs_begin_restore(&job, r->state_dir, r->target.path + r->target.mount_size);
     if (rc == 0 && r->may_replace && !r->ignores_locks)
@@ -204,8 +207,7 @@ static int restore(struct restore *r)
     if (sees_quotas && rc == 0)
         rc = quotas_prevent_copy(r->state_dir, to, from, name);
     if (rc > 0)
-        suggest_in_place(r,
-                         "quota exceeded: a separate copy does not fit, so nothing was restored");
+        suggest_room(r, "quota exceeded: a separate copy does not fit, so nothing was restored");
     if (rc == 0)
         rc = copy_and_install(r, from, name, to, sees_quotas);
     if (from >= 0)

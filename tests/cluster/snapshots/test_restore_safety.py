@@ -159,6 +159,7 @@ def a_plain_restore_refuses_if_a_quota_has_no_room_for_its_copy(c):
     for limits in ("--bytes", "3M"), ("--bytes", "1G", "--inodes", "5"):
         set_quota(top, *limits)
         check_plain_restore_is_refused(c, "tight", top)
+        check_says(run(*command("tight", top + "/app")[:-1], "--to", top + "/new", expect=1).output, "Make room for")
     restore("tight", top)
     check_restored(expected, "tight", top)
 
