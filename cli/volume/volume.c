@@ -129,6 +129,23 @@ static void print_list(struct invocation *c, const struct volume_list *list,
         volume_output_table(list, kind);
 }
 
+/* An empty list must not hide a misspelled name. A damaged volume is known too. */
+static bool check_known(struct invocation *c)
+{
+    struct volume_list snapshots = {}, removed = {};
+    struct volume_error error;
+    enum volume_code code = volume_get(c->volumes, c->first, &c->info, &error);
+    if (code != VOLUME_NOT_FOUND && code != VOLUME_INVALID)
+        return true;
+    if (volume_snapshot_list(c->volumes, c->first, nullptr, &snapshots, &c->error) == VOLUME_OK &&
+        volume_list_removed(c->volumes, c->first, &removed, &c->error) == VOLUME_OK &&
+        snapshots.count + removed.count == 0)
+        c->error = error;
+    free(snapshots.items);
+    free(removed.items);
+    return c->error.code == VOLUME_OK;
+}
+
 static bool run_list(struct invocation *c)
 {
     struct volume_list list = {.items = &c->info, .count = 1};
@@ -146,10 +163,12 @@ static bool run_list(struct invocation *c)
     }
     if (c->error.code != VOLUME_OK)
         return false;
-    print_list(c, &list, kind);
+    bool is_known = list.count > 0 || !c->first || check_known(c);
+    if (is_known)
+        print_list(c, &list, kind);
     if (list.items != &c->info)
         free(list.items);
-    return true;
+    return is_known;
 }
 
 static bool report_change(struct invocation *c, bool is_changed)

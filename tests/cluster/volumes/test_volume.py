@@ -67,7 +67,7 @@ def a_volume_snapshot_restores_in_place_and_outlives_its_volume(c):
 @test(nodes=1)
 def purge_refuses_a_name_or_an_id_that_several_removed_volumes_have(c):
     def removed():
-        return sorted(v["id"] for v in volume(c, 1, "list", "db", "--removed")["volumes"])
+        return sorted(v["id"] for v in volume(c, 1, "list", "--removed")["volumes"])
 
     ids = []
     for _ in range(3):
