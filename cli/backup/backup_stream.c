@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/progress.h"
@@ -83,19 +84,19 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
         complain("backup: cannot create a thread: %s", strerror(-rc));
         return rc;
     }
-    if (from->snapshot)
-        rc = asking_call_unlimited(from->state_dir, "snapshot_backup", &from->params, ends[1],
-                                   response);
-    else
-        rc = asking_call_unlimited(from->state_dir, "backup", NULL, ends[1], response);
+    rc = admin_ask(from->state_dir, from->snapshot ? "snapshot_backup" : "backup",
+                   from->snapshot ? &from->params : nullptr, ends[1], ADMIN_UNLIMITED, response);
     close(ends[1]);
     pthread_join(d.thread, NULL);
     progress_erase();
-    if (d.rc < 0)
-        complain("backup: cannot write %s: %s; the output is incomplete and cannot be restored. "
-                 "Check the destination, then try again",
-                 where, strerror(-d.rc));
+    if (d.rc < 0) /* the daemon's error, a broken pipe, is only the consequence */
+        complain("backup: cannot write %s: %s; %s. %s, then try again", where, strerror(-d.rc),
+                 to == STDOUT_FILENO ? "the output is incomplete and cannot be restored"
+                                     : "no backup was written, and no file was replaced",
+                 disk_space_ran_out(d.rc) ? "Free some space" : "Check the destination");
+    else if (rc < 0)
+        asking_complain(from->state_dir, response);
     if (rc == 0 && d.rc < 0)
         admin_response_deinit(response);
-    return d.rc < 0 ? d.rc : rc;
+    return d.rc < 0 ? d.rc : rc < 0 ? -EIO : 0;
 }

@@ -15,6 +15,7 @@
 #include "backup/read/chain.h"
 #include "base/cursor.h"
 #include "base/disk.h"
+#include "base/disk_space.h"
 #include "base/libc.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
@@ -83,8 +84,18 @@ static int examine(const char *file, struct contents *c)
     return -1;
 }
 
+static int fail_damaged(const char *file)
+{
+    complain("backup: %s is a damaged or incomplete snapshot backup, and was not replaced; use "
+             "another name, or first delete the file",
+             file);
+    return -1;
+}
+
 static int check_kind(const char *file, const struct contents *old)
 {
+    if (old->kind == KIND_OTHER && chain_is_file(file))
+        return fail_damaged(file);
     if (old->kind == KIND_IRREGULAR)
         complain("backup: %s exists and is not a regular file; use another name, or - for stdout",
                  file);
@@ -102,6 +113,38 @@ static int check_kind(const char *file, const struct contents *old)
     return -1;
 }
 
+/* ---- where a file is ---- */
+
+static int check_name(const char *file)
+{
+    if (!file[0])
+        complain("backup: the file name is empty; name a file, or - for stdout");
+    else if (file[strlen(file) - 1] == '/')
+        complain("backup: %s names a directory; add a file name, or use paxfs backup init DIR",
+                 file);
+    else
+        return 0;
+    return -1;
+}
+
+static bool is_same_file(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
+}
+
+/* Compares inodes, so that @top is also found through a symbolic link or a bind mount. */
+static bool is_below(const char *dir, const char *top)
+{
+    char path[PATH_MAX];
+    struct stat wanted, found;
+    if (stat(top, &wanted) < 0 || !realpath(dir, path))
+        return false;
+    for (char *slash; (slash = strrchr(path, '/')); *slash = '\0')
+        if (stat(path, &found) == 0 && is_same_file(&found, &wanted))
+            return true;
+    return false;
+}
+
 /* ---- a repeated command ---- */
 
 static bool has_names_of(const struct contents *old, const struct backup_source *from)
@@ -116,18 +159,20 @@ static bool is_same_snapshot(const struct tree_identity *a, const struct tree_id
     return a->slot == b->slot && a->time_ns == b->time_ns;
 }
 
-/* Returns true if @file already is a complete and durable backup of the same snapshots as @new. */
-static bool is_written(const char *file, const struct contents *new)
+/* Returns 1 if the snapshot backup @file is durable and has the same snapshots as @new, -1 after
+ * printing that it is damaged, and otherwise 0. */
+static int check_written(const char *file, const struct contents *new)
 {
     struct tree_header h;
     int fd = new->kind == KIND_SNAPSHOT ? open(file, READ_FLAGS) : -1;
     if (fd < 0)
-        return false;
-    bool is_same = chain_file_is_complete(fd, &h) > 0 && h.cluster_id == new->cluster_id &&
+        return 0;
+    int complete = chain_file_is_complete(fd, &h);
+    bool is_same = complete > 0 && h.cluster_id == new->cluster_id &&
                    is_same_snapshot(&h.snapshot, &new->tree.snapshot) &&
                    is_same_snapshot(&h.base, &new->tree.base) && fsync(fd) == 0;
     close(fd);
-    return is_same;
+    return complete == 0 ? fail_damaged(file) : is_same;
 }
 
 /* ---- the temporary file ---- */
@@ -187,9 +232,15 @@ int destination_open(struct destination *d, const struct backup_source *from, co
     *d = (struct destination){.file = file, .fd = -1};
     snprintf(copy, sizeof copy, "%s", file);
     snprintf(d->dir, sizeof d->dir, "%s", dirname(copy));
-    if (locate_await_quorum(file) < 0 ||
+    if (check_name(file) < 0 || locate_await_quorum(file) < 0 ||
         outside_check(AT_FDCWD, d->dir, file, from->state_dir) < 0 || examine(file, &old) < 0)
         return -1;
+    if (old.kind != KIND_ABSENT && is_below(d->dir, from->state_dir)) {
+        complain("backup: %s is in the state directory of this host, so it was not replaced; write "
+                 "the backup to another disk",
+                 file);
+        return -1;
+    }
     if (!has_names_of(&old, from) && check_kind(file, &old) < 0)
         return -1;
     return create_temporary(d);
@@ -214,8 +265,8 @@ static int fail_to_write(const struct destination *d, int rc)
                  "name",
                  d->file);
     else
-        complain("backup: cannot write %s: %s; free some space, or choose another place", d->file,
-                 strerror(-rc));
+        complain("backup: cannot write %s: %s; %s, or choose another place", d->file, strerror(-rc),
+                 disk_space_ran_out(rc) ? "free some space" : "check the disk");
     return -1;
 }
 
@@ -257,7 +308,10 @@ int destination_commit(struct destination *d, bool is_behind)
                  d->file, COMMAND("status"));
         return 1;
     }
-    if (old.kind != KIND_SNAPSHOT || !is_written(d->file, &new)) {
+    int written = old.kind == KIND_SNAPSHOT ? check_written(d->file, &new) : 0;
+    if (written < 0)
+        return -1;
+    if (!written) {
         if (check_replacement(d->file, &old, &new) < 0)
             return -1;
         rc = publish(d, old.kind != KIND_ABSENT);

@@ -66,12 +66,17 @@ static int init(int argc, char **argv)
     };
     struct backup_dir d;
     int rc = backup_dir_init(&d, read_operand(argc, argv, options), &given);
-    if (rc == 0 && d.has_overdue &&
-        jobs_expect_backups(d.state_dir, d.path, backup_dir_overdue_s(&d)) < 0)
-        complain("backup: warning: the settings are stored, but %s may not use them until the next "
-                 "run in %s",
-                 COMMAND("status"), d.path);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    if (rc < 0)
+        return EXIT_FAILED;
+    if (!d.has_overdue || (rc > 0 && !given.overdue_after)) /* the cluster has nothing to learn */
+        return EXIT_FINE;
+    snapshot_client_note_effect();
+    if (jobs_expect_backups(d.state_dir, d.path, backup_dir_overdue_s(&d)) == 0)
+        return EXIT_FINE;
+    complain("backup: the settings are stored in %s, but the cluster has not confirmed when a "
+             "backup is overdue; repeat the command when %s shows a majority",
+             d.path, COMMAND("status"));
+    return EXIT_FAILED;
 }
 
 /* Under an administrator's system call filter, capset could kill the process. A failure must not

@@ -21,6 +21,23 @@ struct call {
     enum fs_set_verdict verdict;
 };
 
+static bool has_effect; /* an earlier step of this command has changed something */
+
+void snapshot_client_note_effect(void)
+{
+    has_effect = true;
+}
+
+/* The daemon takes the request for the whole command. */
+static const char *corrected(char *error)
+{
+    static const char claim[] = ", so the command had no effect";
+    char *found = has_effect ? strstr(error, claim) : nullptr;
+    if (found)
+        memmove(found, found + strlen(claim), strlen(found + strlen(claim)) + 1);
+    return error;
+}
+
 /* Frees the parameters. Returns 0 with @response, the positive errno of the reply, or -1 after
  * printing the error. Without ADMIN_REPEAT, a restart of the daemon returns ESHUTDOWN. */
 static int call(struct call *c, struct admin_response *response)
@@ -39,7 +56,7 @@ static int call(struct call *c, struct admin_response *response)
     else if (response->cause)
         return response->cause;
     else
-        complain("snapshot: %s%s", response->error,
+        complain("%s: %s%s", asking_command(), corrected(response->error),
                  c->is_repeated ? ". An earlier attempt may have taken effect" : "");
     return -1;
 }
@@ -49,17 +66,17 @@ static int fail(int error, bool is_change)
 {
     const char *doubt = is_change ? ", but the change may still take effect" : "";
     if (error == EPROTONOSUPPORT)
-        complain("snapshot: snapshots need feature level %d; upgrade all hosts, then run %s",
-                 LEVEL_SIXTH, COMMAND("upgrade finish"));
+        complain("%s: snapshots need feature level %d; upgrade all hosts, then run %s",
+                 asking_command(), LEVEL_SIXTH, COMMAND("upgrade finish"));
     else if (error == ETIMEDOUT)
-        complain(
-            "snapshot: timed out after 10 s%s; this host has no quorum or is catching up, see %s",
-            doubt, COMMAND("status"));
+        complain("%s: timed out after 10 s%s; this host has no quorum or is catching up, see %s",
+                 asking_command(), doubt, COMMAND("status"));
     else if (error == ESHUTDOWN)
-        complain("snapshot: this host is starting or stopping%s; run the command on another host",
-                 doubt);
+        complain("%s: this host is starting or stopping%s; run the command on another host",
+                 asking_command(), doubt);
     else if (error > 0)
-        complain("snapshot: the request failed: %s; see %s", strerror(error), COMMAND("status"));
+        complain("%s: the request failed: %s; see %s", asking_command(), strerror(error),
+                 COMMAND("status"));
     return error ? -1 : 0;
 }
 
@@ -150,6 +167,7 @@ static int change(struct call *c, uint64_t *slot)
     if (slot)
         *slot = admin_get_u64(&response.result, "slot", 0);
     c->verdict = changed_verdict(&response);
+    has_effect = true;
     admin_response_deinit(&response);
     return 0;
 }

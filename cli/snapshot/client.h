@@ -14,6 +14,9 @@
 #include "fs/tree_snapshot.h"
 #include "rpc/admin.h"
 
+/* Call this after a change by other means, so that no error says that the command had no effect. */
+void snapshot_client_note_effect(void);
+
 /* Fetches the current table, as `paxfs snapshot list --json` prints it. It needs a quorum. After 0,
  * free @list with admin_response_deinit(). */
 int snapshot_client_list(const char *state_dir, struct admin_response *list);

@@ -216,6 +216,7 @@ def init_does_not_silently_change_the_directory_of_another_cluster(c):
     d.back_up()
     c.stop(1)
     check_says(d.command("init", "--keep", "last=5"), "warning", "has the backups of cluster", "keeps last=5")
+    check_says(d.command("init", "--overdue-after", 99, expect=1), "the settings are stored")
     before = tree_of(d.path)
     os.rename(c.state(1), c.state(1) + ".old")
     run(PAXFS, "init", "--state", c.state(1), "--listen", "127.0.0.1:%d" % c.port)

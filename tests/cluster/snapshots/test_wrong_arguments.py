@@ -58,6 +58,42 @@ def a_backup_replaces_no_file_that_is_not_a_backup(c):
 
 
 @test(nodes=1)
+def a_backup_needs_a_file_name(c):
+    top = vault(c)
+    for name, cause in ("", "name is empty"), ("new/", "names a directory"):
+        check_says(write_backup(c, 1, name, cwd=top, expect=1), cause)
+    check(not os.listdir(top), "a file is left")
+
+
+@test(nodes=1)
+def a_backup_replaces_no_file_in_the_state_directory(c):
+    top, lock = vault(c), os.stat(c.state(1, "lock"))
+    os.symlink(c.state(1), top + "/link")
+    shell(c.state(1), "mkdir sub; touch sub/empty")
+    for path in c.state(1, "lock"), top + "/link/lock", top + "/link/sub/empty":
+        check_says(write_backup(c, 1, path, expect=1), "in the state directory")
+    check(os.path.samestat(lock, os.stat(c.state(1, "lock"))), "the lock file was replaced")
+
+
+@test(nodes=1)
+def a_backup_to_a_full_disk_names_one_cause_and_keeps_the_earlier_file(c):
+    top = vault(c)
+    run("mount", "-t", "tmpfs", "-o", "size=4M", "none", top)
+    try:
+        backup(c, 1, top + "/latest")
+        earlier = tree_of(top)
+        write(c.mnt(1, "large"), os.urandom(8 << 20))
+        snapshot(c, 1, "create", "mon")
+        for name, *options in ("/latest",), ("/mon", "--snapshot", "mon"):
+            result = write_backup(c, 1, top + name, *options, expect=1)
+            check(len(result.output.splitlines()) == 1, result)
+            check_says(result, "No space left", "no file was replaced")
+        check(tree_of(top) == earlier, "the failed backup has changed its directory")
+    finally:
+        run("umount", top)
+
+
+@test(nodes=1)
 def a_backup_replaces_an_empty_file_and_a_single_backup_of_any_version(c):
     top = vault(c)
     path = os.path.join(top, "n" * 255)
@@ -97,10 +133,10 @@ def a_backup_replaces_no_file_of_a_chain(c):
         write_backup(c, 1, os.path.join(top, name), *options) # a repeat has had its effect
     check(tree_of(top) == chain, "a repeated command has changed the chain")
 
-    for contents, cause in (read(top + "/mon")[:-1], "backup of snapshot"), (read(top + "/mon")[:100], "not recognized"):
-        write(top + "/damaged", contents)
-        for options in (), forms["mon"]:
-            refused(c, 1, top + "/damaged", cause, *options)
+    for contents, cause in (read(top + "/mon")[:-1], "backup of snapshot"), (read(top + "/mon")[:100], "damaged or"):
+        write(top + "/bad", contents)
+        refused(c, 1, top + "/bad", cause)
+        refused(c, 1, top + "/bad", "damaged or incomplete", *forms["mon"])
 
     snapshot(c, 1, "delete", "mon", "tue", "wed")
     create_snapshots()
@@ -155,8 +191,11 @@ def a_host_without_a_majority_fails_and_replaces_no_backup(c):
         refused(c, 3, top + "/latest", cause, code=2)
         refused(c, 3, top + "/empty", cause, "--snapshot", "mon", code=2)
         before = tree_of(top)
-        write_backup(c, 3, "run", top + "/backups", "--full", expect=1)
+        check_says(write_backup(c, 3, "run", top + "/backups", "--full", expect=1), "paxfs: backup: no majority")
         check(tree_of(top) == before, "the run has changed the backup directory")
+        result = write_backup(c, 3, "init", top + "/second", expect=1)
+        check_says(result, "paxfs: backup: no majority", "the settings are stored")
+        check("no effect" not in result.output, result)
         check_says(write_backup(c, 3, top + "/rescue", expect=2), cause)
         run("sh", "-c", '"$@" >"$0"', top + "/stream", PAXFS, "backup", "-", "--state", c.state(3), expect=2)
     check_has("late", top + "/latest")
@@ -202,7 +241,7 @@ def a_misspelled_name_fails_in_every_command_for_backups_snapshots_and_volumes(c
         volume resize typo 1M; volume access typo shared; volume access db typo; volume snapshot typo@s
         volume restore typo@s; volume restore db@typo; volume remove typo; volume remove typo@s; volume remove db@typo
         volume remove db@; volume undelete typo; volume purge typo; volume purge db; volume release typo n1
-        volume release db typo; volume retention typo"""
+        volume release db typo; volume retention typo; volume list typo --snapshots; volume list typo --removed"""
     without_state = """backup ls typo; backup ls single /typo; backup extract single /typo --to out; backup verify typo
         backup list typo; backup prune typo; backup prune .; restore typo --new-cluster --state new
         snapshot restore typo {0}/dir; snapshot restore s {0}/typo; snapshot restore typo {0}/dir --in-place
@@ -213,6 +252,8 @@ def a_misspelled_name_fails_in_every_command_for_backups_snapshots_and_volumes(c
             result = run(PAXFS, *line.format(c.mnt(1)).split(), *state, cwd=top, expect=None)
             check(result.code in (1, 2), "paxfs %s: %s" % (line.strip(), result))
     check(tree_of(top) == before, "a failed command has changed a file")
+    for line in "list old --snapshots", "list db --removed", "remove db", "purge db", "list db --removed":
+        outages.paxfs(c, 1, "volume", *line.split()) # a removed volume or a snapshot still has the name
 
 
 @test(nodes=1)
