@@ -8,7 +8,8 @@ RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/cluster/run", "tests/comp
            "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
            "tests/mutants/run-storage", "tests/mutants/run-named", "bin/ctest"]
 TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
-         "scripts/can-mount", "packaging/static/build", "tests/packaging/released-archive", "bin/tar"]
+         "scripts/can-mount", "packaging/static/build", "tests/packaging/released-archive", "bin/tar",
+         "tests/cluster/sqlite/newest-sqlite"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.
 # The file `edit` names a file that each call changes.
 RUNNER = """#!/bin/bash
