@@ -46,7 +46,7 @@ def commands_that_need_file_data_name_the_full_members_and_change_nothing(c):
     snapshot(c, 1, "create", "old")
     data, local = create(c, "tree/file", CHUNK), os.path.join(c.dir, "local")
     os.mkdir(local)
-    trees.write(local + "/backup", b"previous")
+    paxfs(c, 1, "backup", local + "/backup")
     paxfs(c, 1, "backup", "init", local + "/prepared")
 
     def state():
