@@ -12,6 +12,8 @@
  * version 0.5.0 refuse it as an invalid address. */
 #define JOIN_QUERY_ADDRESS "?"
 #define JOIN_LARGE_ENOUGH  "the disk of this host is large enough"
+/* The end of the refusal of a request that would move a member whose daemon has connected. */
+#define JOIN_ELSEWHERE "at another address"
 
 /* Ask the member at @address, "IP:PORT", to let in who @join speaks of; the protocol's versions are
  * filled in. @proof: the secret that both ends prove to each other to know, an invitation's or the

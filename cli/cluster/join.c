@@ -105,8 +105,12 @@ static void print_done(const struct arguments *a, const struct token *token, con
         snprintf(state, sizeof state, "%s", a->state);
     printf("%s is a %s; its state is in %s\n", token->name, kind, ESCAPED(state));
     host_suggest_mount(state);
-    advice_print(stdout, "the daemon first copies the %s from the cluster; for progress, run: %s",
-                 is_light ? "metadata" : "files", COMMAND("status"));
+    if (daemon_probe(state) == 0)
+        report_joined(state, 0);
+    else
+        advice_print(stdout,
+                     "the daemon first copies the %s from the cluster; for progress, run: %s",
+                     is_light ? "metadata" : "files", COMMAND("status"));
 }
 
 /* The address at which others reach this host: the one that it has towards the first of them that
@@ -126,17 +130,19 @@ static int choose_address(const struct arguments *a, const struct token *token,
     return rc;
 }
 
-/* A running daemon keeps its address. The one that the member @c joined with is no error, because a
+/* A member that has run keeps its address. The one that @c joined with is no error, because a
  * script may repeat its command after the member has moved. */
 static int check_listen(const struct arguments *a, const char *state_dir, const struct config *c,
                         const struct endpoint *e)
 {
+    char clone[CONFIG_ADVICE_SIZE];
     if (!a->listen || a->advertise || strcmp(e->local, config_local(c)) == 0 ||
-        strcmp(e->local, c->members[c->self].address) == 0 || daemon_probe(state_dir) < 0)
+        strcmp(e->local, c->members[c->self].address) == 0 || !moving_has_run(state_dir))
         return 0;
-    complain("join: %s has already joined and listens on %s, so nothing was changed; to move it, "
-             "run: %s",
-             c->name, config_local(c), COMMAND("member set-addr %s %s", c->name, e->local));
+    complain("join: %s has already joined and listens on %s, so nothing was changed. %s. "
+             "Otherwise, to move the member, run: %s",
+             c->name, config_local(c), config_advise_clone(state_dir, c, clone),
+             COMMAND("member set-addr %s %s", c->name, e->local));
     return -EEXIST;
 }
 
@@ -145,7 +151,10 @@ static int choose_endpoint(const struct arguments *a, const char *state_dir,
 {
     struct config earlier;
     bool has_earlier = config_load(state_dir, &earlier, NULL, 0) == 0;
-    if (!a->listen && !a->advertise && has_earlier && earlier.local[0]) {
+    bool is_member = has_earlier && earlier.has_joined && earlier.member_count > 0 &&
+                     earlier.cluster_id == token->cluster_id &&
+                     strcmp(earlier.name, token->name) == 0;
+    if (!a->listen && !a->advertise && is_member) {
         *e = endpoint_of(&earlier);
         return 0;
     }
@@ -157,9 +166,6 @@ static int choose_endpoint(const struct arguments *a, const char *state_dir,
     if (!a->listen || !naming_has_port(a->listen))
         host_choose_port(state_dir, translates_port ? e->local : token->addresses[0], e->local);
     rc = endpoint_advertise("join", a->advertise, !a->listen, e);
-    bool is_member = has_earlier && earlier.has_joined && earlier.member_count > 0 &&
-                     earlier.cluster_id == token->cluster_id &&
-                     strcmp(earlier.name, token->name) == 0;
     if (rc == 0 && is_member)
         rc = check_listen(a, state_dir, &earlier, e);
     if (rc == 0 && is_member)

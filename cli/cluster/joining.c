@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "consensus/state/membership.h"
+#include "cli/cluster/moving.h"
+#include "cli/common/asking.h"
 #include "cli/common/host.h"
 #include "base/text/complain.h"
 #include "mount-helper/daemon.h"
@@ -74,6 +76,7 @@ bool joining_is_local(const struct token *token)
 static void complain_of_refusal(const char *state_dir, const struct token *token,
                                 const struct config *c, int rc, const char *reason)
 {
+    char clone[CONFIG_ADVICE_SIZE];
     if (c->member_count > 0 && is_exclusion(reason))
         complain("join: the cluster no longer accepts the state directory %s: %s. Either %s was "
                  "removed, or this directory is an outdated copy, or the cluster was created again. "
@@ -105,6 +108,11 @@ static void complain_of_refusal(const char *state_dir, const struct token *token
                  "address each need a forwarded port: --advertise ADDR:PORT. The token is still "
                  "valid",
                  c->listen);
+    else if (strstr(reason, JOIN_ELSEWHERE))
+        complain("join: the cluster did not confirm the address %s of %s: %s (see paxfs member ls "
+                 "on a member). %s. Otherwise run %s",
+                 c->listen, c->name, reason, config_advise_clone(state_dir, c, clone),
+                 COMMAND("start"));
     else if (c->member_count > 0)
         complain("join: %s has already joined, but the cluster did not confirm the address %s: %s; "
                  "try again, or run %s; to change the address, use %s",
@@ -202,6 +210,8 @@ static int confirm_running(const char *state_dir, const struct token *token, str
         return check_cluster(state_dir, c, &joined);
     if (!is_exclusion(reason))
         return 0;
+    if (strstr(reason, CHANNEL_KEY_REJECTED) && !asking_lacks_quorum(state_dir))
+        return 0; /* another cluster now has that address */
     complain_of_refusal(state_dir, token, c, rc, reason);
     return rc;
 }
@@ -232,7 +242,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
         complain_of_refusal(state_dir, token, &c, rc, reason);
     if (rc == 0)
         rc = check_cluster(state_dir, &c, &joined);
-    if (rc < 0)
+    if (rc < 0 || (is_repeated && moving_has_run(state_dir)))
         return rc;
     if (is_repeated) /* the members rely on the keys that this host has reported (rpc/keyring.h) */
         joined.keys = c.keys;

@@ -23,7 +23,7 @@ static const char usage[] =
     "which needs every member. If a member is down, the command fails; run it again when that\n"
     "member has returned or has been removed.\n";
 
-static int report(const msgpack_object *result)
+static int report(const char *state_dir, const msgpack_object *result)
 {
     char missing[1024];
     uint64_t number = admin_get_u64(result, "number", 0);
@@ -31,8 +31,12 @@ static int report(const msgpack_object *result)
     if (missing[0]) {
         complain("keys rotate: key %" PRIu64 " is in use, but the previous key stays valid, "
                  "because the change has not finished on %s. A majority is not enough: run this "
-                 "command again when all members are up. If a host will not return, first run: %s",
-                 number, missing, COMMAND("member remove NAME"));
+                 "command again when all members are up. %s",
+                 number, missing,
+                 asking_lacks_quorum(state_dir)
+                     ? FORMATTED("This host also has no quorum; see %s", COMMAND("status"))
+                     : FORMATTED("If a host will not return, first run: %s",
+                                 COMMAND("member remove NAME")));
         return EXIT_FAILED;
     }
     printf("key %" PRIu64 " is in use, and all members have it; all previous keys are revoked\n",
@@ -51,7 +55,7 @@ int command_keys(int argc, char **argv)
     if (locate_state_dir(state, state_dir) < 0 ||
         asking_call(state_dir, "keys_rotate", NULL, &response) < 0)
         return EXIT_FAILED;
-    int code = report(&response.result);
+    int code = report(state_dir, &response.result);
     admin_response_deinit(&response);
     return code;
 }

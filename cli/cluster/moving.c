@@ -122,14 +122,21 @@ int moving_first_host(const char *state_dir, const char *name, const struct endp
     return register_address(state_dir, name, e->advertised);
 }
 
+bool moving_has_run(const char *state_dir)
+{
+    uint64_t life = 0;
+    return daemon_probe(state_dir) == 0 || (config_life(state_dir, &life) == 0 && life != 0);
+}
+
 int moving_check_join(const char *state_dir, const struct config *c, const char *listen,
                       const char *advertise, struct endpoint *e)
 {
     char text[ENDPOINT_TEXT_SIZE];
     struct endpoint current = endpoint_of(c);
-    bool is_running = daemon_probe(state_dir) == 0;
+    /* The private address of a stopped host does not concern the cluster. */
+    bool is_fixed = advertise ? daemon_probe(state_dir) == 0 : moving_has_run(state_dir);
     bool differs = strcmp(e->advertised, current.advertised) != 0 ||
-                   (listen && is_running && strcmp(e->local, current.local) != 0);
+                   (listen && is_fixed && strcmp(e->local, current.local) != 0);
     if (differs && advertise) {
         complain(
             "join: %s has already joined with the address %s, and nothing was changed; run: %s",
@@ -138,10 +145,10 @@ int moving_check_join(const char *state_dir, const struct config *c, const char 
                     listen ? " " : "", advertise));
         return -EEXIST;
     }
-    if (differs && listen && is_running && !print_is_discarded())
+    if (differs && listen && is_fixed && !print_is_discarded())
         complain("warning: --listen is ignored because %s has already joined; run: %s", c->name,
                  COMMAND("member set-addr %s %s", c->name, e->local));
-    if (is_running)
+    if (is_fixed || !listen)
         *e = current;
     return 0;
 }

@@ -10,9 +10,13 @@
  * Returns 0, or -errno after printing an error. */
 int moving_first_host(const char *state_dir, const char *name, const struct endpoint *e);
 
+/* Returns true if a daemon has ever started in @state_dir. A join must then not move the member,
+ * because only a daemon can find out whether the directory is a copy (node/members/copies.h). */
+bool moving_has_run(const char *state_dir);
+
 /* A repeated join cannot change the addresses of member @c to @e. Returns -EEXIST after printing an
- * error if --advertise requests that. Otherwise returns 0, and sets @e to the addresses of the
- * daemon if it is running. @listen and @advertise are the values of the options, or NULL. */
+ * error if --advertise requests that. Otherwise returns 0, and sets @e to the addresses that
+ * the member must keep, if any. @listen and @advertise are the options, or NULL. */
 int moving_check_join(const char *state_dir, const struct config *c, const char *listen,
                       const char *advertise, struct endpoint *e);
 

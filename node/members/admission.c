@@ -131,7 +131,8 @@ static void submit(struct admission *a)
     host_submit(a->all->host, &c, on_decided, a);
 }
 
-/* A member that repeats its join needs no command, and so no invitation, unless it has moved. */
+/* A member that repeats its join needs no command, and so no invitation, unless it has moved
+ * before its first start. */
 static void on_barrier(void *context, int error, const struct fs_outcome *outcome)
 {
     (void)outcome;
@@ -154,7 +155,9 @@ static void on_barrier(void *context, int error, const struct fs_outcome *outcom
     else if (m && strcmp(m->address, a->join.address) == 0)
         welcome(a);
     else if (m && roster_is_up(h, seat))
-        refuse_pending(a, "the member is running at another address");
+        refuse_pending(a, "the member is running " JOIN_ELSEWHERE);
+    else if (m && tokens_has_connected(h, m->node)) /* the sender may be an outdated copy */
+        refuse_pending(a, "the member is registered " JOIN_ELSEWHERE);
     else
         submit(a);
 }

@@ -26,7 +26,7 @@ static bool may_have_had_session(const struct host *h, uint64_t node)
 
 /* An arbiter opens no session. Until it votes, only its hello and the positions that the members
  * pass on show that it has run. */
-static bool has_connected(const struct host *h, uint64_t node)
+bool tokens_has_connected(const struct host *h, uint64_t node)
 {
     uint32_t seat = membership_seat(&h->membership, node);
     if (seat == MEMBERS_MAX || h->membership.members[seat].role != MEMBER_LEARNER)
@@ -46,7 +46,7 @@ const char *tokens_check(const struct host *h, const struct peer_join *join)
         return nullptr; /* the log checks the rest */
     if (v->used_by != join->node_id)
         return membership_reason(MEMBERSHIP_USED);
-    if (has_connected(h, v->used_by))
+    if (tokens_has_connected(h, v->used_by))
         return "the token is used up, because its host has connected; on that host, use paxfs "
                "start";
     bool has_expired = v->expires_ns <= clock_wall_ns() || v->expires_ns <= store_time_ns(h->store);

@@ -183,10 +183,82 @@ def a_repeated_join_fails_on_a_host_that_is_no_member(c):
     output = join(c, c.state(2), 9, token, expect=1).output
     check("member set-addr n2 127.0.0.9" in output, output)
     clone = shutil.copytree(c.state(2), c.state(2) + ".clone", ignore=lambda _, names: set(names) - {"config", "keys"})
-    check("running at another address" in join(c, clone, 9, token, expect=1).output, "a clone has moved the member")
+    output = join(c, clone, 9, token, expect=1).output
+    check("running at another address" in output and "is a clone" in output and "set-addr" not in output, output)
 
     c.cut(1, 2) # n2 keeps running, and does not learn of its removal
     c.member(1, "remove", "n2")
     for removed in token, invite(c, 2, "--learner"):
         output = join(c, c.state(2), 2, removed, expect=1).output
         check("no longer accepts the state directory" in output, output)
+
+
+def run_learner(c):
+    token, _ = begin_join(c, 2, "--learner")
+    join(c, c.state(2), 2, token)
+    start(c, 2)
+    return token
+
+
+def stop_learner(c):
+    stop(c, 2)
+    wait_until(lambda: not next(m["connected"] for m in c.status(1)["members"] if m["name"] == "n2"), 20, "n2 is down")
+
+
+@test(nodes=1, verify=False)
+def a_repetition_without_an_address_keeps_the_recorded_one(c):
+    token = run_learner(c)
+    stop_learner(c)
+    for options in (), ("--advertise", address(c, 2)):
+        run(PAXFS, "join", token, "--state", c.state(2), *options)
+        check(address(c, 2) == "127.0.0.2:%d" % c.port, "the member has moved")
+    first, listen = c.dir + "/first", "127.0.0.9:%d" % c.port
+    run(PAXFS, "init", "--state", first, "--listen", listen)
+    output = run(PAXFS, "init", "--state", first).output
+    check("listening on " + listen in output, output)
+
+
+@test(nodes=1, verify=False)
+def a_join_from_a_copy_does_not_move_a_stopped_member(c):
+    token = run_learner(c)
+    stop_learner(c)
+    copy = c.state(2) + ".copy"
+    run("cp", "-a", c.state(2), copy)
+    config = Path(copy, "config").read_text()
+    output = join(c, copy, 9, token, expect=1).output
+    check("is a clone" in output and Path(copy, "config").read_text() == config, output)
+    check(address(c, 2) == "127.0.0.2:%d" % c.port, "the member has moved")
+
+    moved = "127.0.0.8:%d" % c.port
+    c.member(2, "set-addr", "n2", moved)
+    c.member(1, "set-addr", "n2", moved)
+    output = join(c, copy, 2, token, expect=1).output
+    check("registered at another address" in output, output)
+    for _ in range(2): # a script still has the first address
+        join(c, c.state(2), 2, token)
+    check(address(c, 2) == moved, "the member has moved back")
+
+
+@test(nodes=1, verify=False)
+def a_working_member_repeats_its_join_although_another_cluster_has_the_address_of_the_token(c):
+    token = run_learner(c)
+    other, listen = c.dir + "/other", "127.0.0.9:%d" % c.port
+    run(PAXFS, "init", "--state", other, "--listen", listen)
+    run(PAXFS, "start", "--state", other)
+    try:
+        output = join(c, c.state(2), 2, only_at(token, listen)).output
+        check("first copies" not in output, output)
+        c.stop(1)
+        wait_until(lambda: not c.status(2)["leader"], 20, "n2 has no leader")
+        output = join(c, c.state(2), 2, only_at(token, listen), expect=1).output
+        check("no longer accepts the state directory" in output, output)
+    finally:
+        run(PAXFS, "stop", "--state", other)
+
+
+@test(nodes=2, verify=False)
+def a_rotation_without_a_quorum_advises_no_removal(c):
+    c.stop(2)
+    wait_until(lambda: not c.status(1)["leader"], 20, "n1 has no leader")
+    output = run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=1).output
+    check("no quorum" in output and "member remove" not in output, output)
