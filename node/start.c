@@ -308,10 +308,15 @@ static int open_edges(struct node *n, char *error, size_t error_size)
         return rc;
     transport_set_level(h->transport, h->membership.level);
     rc = disk_test_open(&n->disk_test, h);
-    if (rc == 0)
-        rc = cover_guard_open(h, displaced_alias(h->state_dir), &n->cover_guard);
     if (rc < 0) {
         snprintf(error, error_size, "cannot start the disk test: %s", strerror(-rc));
+        return rc;
+    }
+    rc = cover_guard_open(h, displaced_alias(h->state_dir), &n->cover_guard);
+    if (rc < 0) {
+        snprintf(error, error_size,
+                 "cannot watch the path %s: %s; check the limits on threads and open files",
+                 h->state_dir, strerror(-rc));
         return rc;
     }
     char path[4096];

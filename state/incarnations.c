@@ -103,14 +103,21 @@ bool incarnations_contain(const struct incarnations *all, struct progress curren
     return all->count == 0 || seen.life < all->ended[0].life;
 }
 
-bool incarnations_is_behind(const char *dir, const char *other, uint64_t node_id)
+enum kinship incarnations_compare(const char *dir, const char *other, uint64_t node_id)
 {
     struct incarnations all;
-    struct progress own = {0}, later = {0};
-    if (config_life(dir, &own.life) < 0 || config_life(other, &later.life) < 0 ||
-        read_list(other, node_id, &all) < 0 || !incarnations_contain(&all, later, own))
-        return false;
+    struct progress own = {0}, theirs = {0};
+    if (config_life(dir, &own.life) < 0 || config_life(other, &theirs.life) < 0)
+        return KINSHIP_SEPARATE;
     own.batch = node_fsck_last_batch(dir);
-    return own.life == later.life ? own.batch < node_fsck_last_batch(other)
-                                  : incarnations_contain(&all, later, own);
+    theirs.batch = node_fsck_last_batch(other);
+    if (own.life == theirs.life)
+        return own.batch < theirs.batch ? KINSHIP_BEHIND : KINSHIP_CONTAINS;
+    if (own.life < theirs.life)
+        return read_list(other, node_id, &all) == 0 && incarnations_contain(&all, theirs, own)
+                   ? KINSHIP_BEHIND
+                   : KINSHIP_SEPARATE;
+    return read_list(dir, node_id, &all) == 0 && incarnations_contain(&all, own, theirs)
+               ? KINSHIP_CONTAINS
+               : KINSHIP_SEPARATE;
 }

@@ -39,8 +39,14 @@ int incarnations_begin(const char *dir, const struct config *c, struct progress 
 bool incarnations_contain(const struct incarnations *all, struct progress current,
                           struct progress seen);
 
-/* Returns true if the state directory @dir of node @node_id has an earlier state of the directory
- * @other: not the same state, and not one that has continued separately. Changes neither. */
-[[nodiscard]] bool incarnations_is_behind(const char *dir, const char *other, uint64_t node_id);
+enum kinship {
+    KINSHIP_SEPARATE, /* each has continued on its own, or one cannot be read */
+    KINSHIP_BEHIND,   /* it is an earlier state of the other directory */
+    KINSHIP_CONTAINS, /* it is the same state, or a later one */
+};
+
+/* Returns how the state directory @dir of node @node_id relates to @other. Changes neither. */
+[[nodiscard]] enum kinship incarnations_compare(const char *dir, const char *other,
+                                                uint64_t node_id);
 
 #endif

@@ -19,6 +19,7 @@
 #include "mount-helper/holder/holder_lock.h"
 #include "base/text/advice.h"
 #include "state/config.h"
+#include "state/incarnations.h"
 #include "state/former.h"
 #include "cli/offline/rebirth.h"
 #include "cli/offline/recover_loss.h"
@@ -559,6 +560,25 @@ static int begin(struct work *w)
 
 /* ---- both ---- */
 
+/* The recovery would give the copy a new node ID, after which nothing points to the hidden state. */
+static int refuse_covering_copy(const struct work *w)
+{
+    char mount_point[PATH_MAX];
+    int hidden = config_open_covered(w->dir, &w->config, mount_point);
+    if (hidden < 0)
+        return 0;
+    enum kinship kinship =
+        incarnations_compare(w->dir, FORMATTED("/proc/self/fd/%d", hidden), w->config.node_id);
+    close(hidden);
+    if (kinship != KINSHIP_BEHIND)
+        return 0;
+    return fail(w, -EPERM,
+                "%s is an outdated copy, which is mounted over the current state of %s, so nothing "
+                "was changed. Remove that mount from /etc/fstab if it is there, and run: umount -l "
+                "%s; then run %s. To recover from the copy instead, give --state another path to it",
+                w->dir, w->config.name, SHELL_WORD(mount_point), COMMAND("start"));
+}
+
 static int run(struct work *w, bool is_forced)
 {
     int rc = journal_read(w);
@@ -572,6 +592,8 @@ static int run(struct work *w, bool is_forced)
     if (rc != -ENOENT)
         return rc;
     rc = config_load_any_copy(w->dir, &w->config, w->error, w->error_size);
+    if (rc == 0)
+        rc = refuse_covering_copy(w);
     if (rc < 0)
         return rc;
     if (is_forced)

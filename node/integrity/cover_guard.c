@@ -39,37 +39,6 @@ struct cover_guard {
     _Atomic bool has_stopped;
 };
 
-/* ---- at the start ---- */
-
-static bool covers_later_state(const struct host *h, char mount_point[PATH_MAX])
-{
-    if (access(ANCHORED(FORMATTED("%s/comeback", h->state_dir)), F_OK) == 0)
-        return false; /* a rejoin resets the history before the node ID changes */
-    int hidden = config_open_covered(h->state_dir, &h->config, mount_point);
-    if (hidden < 0)
-        return false;
-    bool is_behind = incarnations_is_behind(
-        ANCHORED(h->state_dir), FORMATTED("/proc/self/fd/%d", hidden), h->config.node_id);
-    close(hidden);
-    return is_behind;
-}
-
-int cover_guard_check(struct host *h, char *error, size_t error_size)
-{
-    char mount_point[PATH_MAX], advice[CONFIG_ADVICE_SIZE];
-    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_ADMIN) | PRIVILEGE(CAP_DAC_READ_SEARCH));
-    h->is_copy = covers_later_state(h, mount_point);
-    if (h->is_copy) {
-        (void)config_mark_copy(h->state_dir); /* without the mark, the next start checks again */
-        (void)snprintf(error, error_size, "%s",
-                       config_advise_copy(h->state_dir, &h->config, advice));
-    }
-    privileges_restore(before);
-    return h->is_copy ? -EPERM : 0;
-}
-
-/* ---- while the daemon runs ---- */
-
 /* A network or FUSE mount can show the original under another device number. The temporary file
  * then also appears in the working directory, which is the original. */
 static bool create_mark(int dir)
@@ -88,7 +57,7 @@ static bool create_mark(int dir)
 /* A write to a frozen disk cannot be killed. In a thread, it would keep the daemon from exiting,
  * and so from being restarted. A child that has none of the daemon's locks and sockets writes the
  * mark instead. */
-static bool mark(const struct cover_guard *g, int dir)
+static bool mark(int original, int dir)
 {
     sigset_t all, before;
     int status = -1;
@@ -96,7 +65,7 @@ static bool mark(const struct cover_guard *g, int dir)
     pthread_sigmask(SIG_SETMASK, &all, &before); /* the child must run no handler */
     pid_t child = _Fork();
     if (child == 0) {
-        bool is_ready = fchdir(g->original) == 0 && dup2(dir, 0) == 0;
+        bool is_ready = fchdir(original) == 0 && dup2(dir, 0) == 0;
         close_range(1, ~0U, 0);
         _exit(is_ready && create_mark(0) ? 0 : 1);
     }
@@ -105,6 +74,54 @@ static bool mark(const struct cover_guard *g, int dir)
     }
     return status == 0;
 }
+
+/* ---- at the start ---- */
+
+static void mark_hidden(const struct host *h, int hidden)
+{
+    int own = open(ANCHORED(h->state_dir), O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int dir = openat(hidden, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (own >= 0 && dir >= 0 && mark(own, dir))
+        log_event(LOG_INFO, "event=copy_marked path=\"%s\" hidden=1",
+                  ESCAPED_IN_QUOTES(h->state_dir));
+    if (own >= 0)
+        close(own);
+    if (dir >= 0)
+        close(dir);
+}
+
+/* Returns true if a mount hides a later state. Marks one that this start will outdate. */
+static bool check_hidden(const struct host *h)
+{
+    char mount_point[PATH_MAX];
+    if (access(ANCHORED(FORMATTED("%s/comeback", h->state_dir)), F_OK) == 0)
+        return false; /* a rejoin resets the history before the node ID changes */
+    int hidden = config_open_covered(h->state_dir, &h->config, mount_point);
+    if (hidden < 0)
+        return false;
+    enum kinship kinship = incarnations_compare(
+        ANCHORED(h->state_dir), FORMATTED("/proc/self/fd/%d", hidden), h->config.node_id);
+    if (kinship == KINSHIP_CONTAINS)
+        mark_hidden(h, hidden);
+    close(hidden);
+    return kinship == KINSHIP_BEHIND;
+}
+
+int cover_guard_check(struct host *h, char *error, size_t error_size)
+{
+    char advice[CONFIG_ADVICE_SIZE];
+    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_ADMIN) | PRIVILEGE(CAP_DAC_READ_SEARCH));
+    h->is_copy = check_hidden(h);
+    if (h->is_copy) {
+        (void)config_mark_copy(h->state_dir); /* without the mark, the next start checks again */
+        (void)snprintf(error, error_size, "%s",
+                       config_advise_copy(h->state_dir, &h->config, advice));
+    }
+    privileges_restore(before);
+    return h->is_copy ? -EPERM : 0;
+}
+
+/* ---- while the daemon runs ---- */
 
 static bool is_earlier_state(const struct cover_guard *g, const char *dir)
 {
@@ -140,7 +157,7 @@ static void check_path(const struct cover_guard *g, struct watched_path *p)
     const char *link = FORMATTED("/proc/self/fd/%d", dir);
     if (faccessat(dir, "copied", F_OK, 0) < 0 &&
         config_load_any_copy(link, &found, nullptr, 0) == 0 && found.node_id == g->node_id &&
-        is_due(p, dir) && is_earlier_state(g, link) && mark(g, dir))
+        is_due(p, dir) && is_earlier_state(g, link) && mark(g->original, dir))
         log_event(LOG_INFO, "event=copy_marked path=\"%s\"", ESCAPED_IN_QUOTES(p->name));
     close(dir);
 }

@@ -8,7 +8,8 @@
  * - A thread of the running daemon watches the path. It sees every kind of replacement, but it
  *   misses one that a crash follows immediately, and it cannot mark a read-only or hung disk.
  * - A starting daemon compares its directory with the one that a mount hides, where it can reach
- *   that (state/cover.h).
+ *   that (state/cover.h). It marks the earlier one. If they are equal, it marks the hidden one,
+ *   which is about to become outdated and reappears if the disk is ever not mounted.
  *
  * Only an earlier state of this node is marked. A directory that has continued separately may be
  * the current one, as when the disk with the state is mounted after the daemon has started. */

@@ -138,14 +138,30 @@ def a_frozen_copy_delays_no_call_and_no_stop(c):
 
 
 @test(nodes=1)
-def a_state_that_was_copied_after_the_stop_starts_on_top_of_its_predecessor(c):
+def a_state_that_was_copied_after_the_stop_starts_on_top_of_its_predecessor_and_outdates_it(c):
     write(c, 1, "later")
     c.stop(1)
-    with bound(take_copy(c, 1), c.state(1)):
-        for _ in range(2):
-            check_has_later_file(c)
-            c.stop(1)
+    disk = take_copy(c, 1)
+    for _ in range(2): # the predecessor is first an equal state, and then an earlier one
+        with bound(disk, c.state(1)):
+            for _ in range(2):
+                check_has_later_file(c)
+                c.stop(1)
+        check("unmounted disk" in check_refused(c), "no remedy is named")
+        os.remove(c.state(1, "copied"))
     c.start(1)
+
+
+@test(nodes=1)
+def a_covering_copy_is_not_recovered(c):
+    copy = outdated_copy(c)
+    c.stop(1)
+    with bound(copy, c.state(1)):
+        for options in (), ("--force-new-cluster",):
+            output = run(PAXFS, "recover", "--state", c.state(1), *options, expect=1).output
+            check("mounted over the current state" in output and "umount -l" in output, output)
+    run(PAXFS, "recover", "--state", copy)
+    check_has_later_file(c)
 
 
 @test(nodes=1, verify=False)
@@ -156,6 +172,7 @@ def the_current_state_starts_after_it_was_mounted_too_late(c):
         c.start(1)
         write(c, 1, "later")
         c.stop(1)
+    os.remove(c.state(1, "copied")) # as if the daemon had been unable to write it
     c.start(1)
     with bound(disk, c.state(1)):
         paxfs(c, "stop")
