@@ -18,12 +18,10 @@ static const char usage[] =
     "usage: paxfs ahead [--state DIR|MNT] [--json]               show the write-behind setting\n"
     "       paxfs ahead on|off [--state DIR|MNT] [--json]        change it for all hosts\n"
     "       paxfs ahead acknowledge [--state DIR|MNT] [--json]   clear the reported losses\n"
-    "on: enable write-behind. In a directory or file that only one host uses, a call returns once "
-    "a\n"
+    "on: enable write-behind. In a directory or file that only one host uses, a call returns once a\n"
     "majority of the voters has the change in memory. The change is never lost while only a\n"
     "minority of the voters crashes, loses power, hangs or is cut off. After fsync it also\n"
-    "survives a power cut of all hosts. Write-behind needs feature level 4. With the mount "
-    "options\n"
+    "survives a power cut of all hosts. Write-behind needs feature level 4. With the mount options\n"
     "relaxed and buffered, some writes return earlier, and can be lost with their host.\n"
     "off: every change is on the disks of a majority before its call returns, which is slower.\n"
     "The mount option sync has the same effect for one host.\n"
@@ -64,8 +62,7 @@ static void mention_relaxed(const char *state_dir)
                       admin_get_bool(ahead, "on", false) && why_not[0] == '\0' &&
                       !asking_has_reason(&status.result, "relaxed_inactive");
     if (has_effect || admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
-        puts(
-            "But with the option relaxed, a crash of this host can lose its last unsynced writes.");
+        puts("But with the option relaxed, a crash of this host can lose its last unsynced writes.");
     admin_response_deinit(&status);
 }
 
@@ -91,7 +88,7 @@ int command_ahead(int argc, char **argv)
     print_value *print = as_json ? print_json : render_ahead;
     if (set)
         return change(state_dir, arguments_switch(set), print);
-    asking_catch_up_or_warn(state_dir, as_json);
+    asking_catch_up_or_warn(state_dir);
     int code = asking_print(state_dir, "ahead", NULL, print);
     if (code == 0 && !as_json)
         mention_relaxed(state_dir);

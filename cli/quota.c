@@ -204,7 +204,7 @@ static int list_quotas(struct target *t)
 {
     if ((t->dir ? locate(t) : locate_state_dir(t->state, t->state_dir)) < 0)
         return EXIT_FAILED;
-    asking_catch_up_or_warn(t->state_dir, t->print == print_json);
+    asking_catch_up_or_warn(t->state_dir);
     return print_report("quota list", t->dir ? list_one(t, false) : list_all(t));
 }
 

@@ -309,7 +309,7 @@ static void print_members_json(FILE *out, const msgpack_object *status)
 
 static int list(const struct arguments *a, const char *state_dir)
 {
-    asking_catch_up_or_warn(state_dir, a->json);
+    asking_catch_up(state_dir);
     advice_set_arbiter(config_is_arbiter(state_dir));
     return print_report("member ls", asking_print(state_dir, "status", NULL,
                                                   a->json ? print_members_json : render_membership));

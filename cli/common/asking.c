@@ -28,11 +28,6 @@ void asking_set_command(const char *name)
     command_name = name;
 }
 
-const char *asking_command(void)
-{
-    return command_name;
-}
-
 bool asking_found_none(int rc)
 {
     return rc == -ENOENT || rc == -ECONNREFUSED || rc == -ENOTDIR;
@@ -205,9 +200,9 @@ bool asking_catch_up(const char *state_dir)
     return asking_progress(state_dir) == ASKING_CURRENT;
 }
 
-void asking_catch_up_or_warn(const char *state_dir, bool as_json)
+void asking_catch_up_or_warn(const char *state_dir)
 {
-    if (!asking_catch_up(state_dir) && (!as_json || isatty(STDERR_FILENO)))
+    if (!asking_catch_up(state_dir) && isatty(STDERR_FILENO))
         complain("warning: this host has no quorum or is behind, so the answer may be out of date; "
                  "run the command on another host");
 }

@@ -11,7 +11,6 @@
 
 /* Sets the name that begins the error if the daemon does not respond. @name is not copied. */
 void asking_set_command(const char *name);
-const char *asking_command(void);
 
 /* Complains by itself: no daemon, no answer, or the daemon's refusal. 0: free @response with
  * admin_response_deinit(); else -errno, with a refusal in @response->error.
@@ -42,9 +41,9 @@ bool asking_found_none(int rc);
  * knows of all that was acknowledged on any host, as far as that is to be had in a moment.
  * Returns false if the host has not caught up in time. */
 bool asking_catch_up(const char *state_dir);
-/* The same before printing such state. Warns if the host has not caught up. With @as_json, it
- * warns only on a terminal, because a script may parse both streams together. */
-void asking_catch_up_or_warn(const char *state_dir, bool as_json);
+/* The same before printing such state. Warns if the host has not caught up, but only on a terminal,
+ * because scripts expect no message. */
+void asking_catch_up_or_warn(const char *state_dir);
 
 enum asking_progress { ASKING_CURRENT, ASKING_BEHIND, ASKING_BEFORE_FIRST_QUORUM };
 /* The same, but also tells if the host is behind because its mount has never had a quorum. */

@@ -87,7 +87,9 @@ int command_locks(int argc, char **argv)
         return EXIT_FAILED;
     if (file)
         return break_locks(state_dir, ino);
-    asking_catch_up_or_warn(state_dir, json);
+    if (!asking_catch_up(state_dir) && !json)
+        complain("warning: this host has no quorum or is behind, so the list may be out of date; "
+                 "run the command on another host");
     return print_report("locks",
                         asking_print(state_dir, "locks", NULL, json ? print_json : render_locks));
 }

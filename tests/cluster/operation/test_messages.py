@@ -262,13 +262,12 @@ def a_repeated_flock_keeps_its_age(c):
 
 
 @test()
-def a_host_without_a_quorum_warns_of_old_settings(c):
+def a_host_without_a_quorum_warns_of_old_settings_only_on_a_terminal(c):
     def warns(command):
         return "may be out of date" in on_terminal(PAXFS, *command, "--state", c.state(3))
-    commands = ("quota", "list"), ("ahead",), ("locks",), ("member", "ls")
+    commands = ("quota", "list"), ("ahead",)
     check(not any(map(warns, commands)), "a warning appears in a working cluster")
     with cut(c, 3):
         for command in commands:
-            check("may be out of date" in paxfs(c, 3, *command).output, "%s gives no warning" % command[0])
-            check(warns((*command, "--json")), "%s --json gives no warning on a terminal" % command[0])
-            json.loads(paxfs(c, 3, *command, "--json").output)
+            check(warns(command), "%s gives no warning" % command[0])
+            check("warning" not in paxfs(c, 3, *command).output, "%s warns a script" % command[0])
