@@ -235,7 +235,7 @@ int destination_open(struct destination *d, const struct backup_source *from, co
     if (check_name(file) < 0 || locate_await_quorum(file) < 0 ||
         outside_check(AT_FDCWD, d->dir, file, from->state_dir) < 0 || examine(file, &old) < 0)
         return -1;
-    if (old.kind != KIND_ABSENT && is_below(d->dir, from->state_dir)) {
+    if (old.kind == KIND_EMPTY && is_below(d->dir, from->state_dir)) { /* such as its lock */
         complain("backup: %s is in the state directory of this host, so it was not replaced; write "
                  "the backup to another disk",
                  file);
