@@ -28,6 +28,11 @@ void asking_set_command(const char *name)
     command_name = name;
 }
 
+const char *asking_command(void)
+{
+    return command_name;
+}
+
 bool asking_found_none(int rc)
 {
     return rc == -ENOENT || rc == -ECONNREFUSED || rc == -ENOTDIR;

@@ -11,6 +11,7 @@
 
 /* Sets the name that begins the error if the daemon does not respond. @name is not copied. */
 void asking_set_command(const char *name);
+const char *asking_command(void);
 
 /* Complains by itself: no daemon, no answer, or the daemon's refusal. 0: free @response with
  * admin_response_deinit(); else -errno, with a refusal in @response->error.
