@@ -85,6 +85,22 @@ void access_times_on_copy(struct frontend *f, uint64_t ino, uint64_t handle)
         access_times_on_read(f, &attr);
 }
 
+/* The next comparison ends the use, because no file has these times. */
+void access_times_on_set(struct frontend *f, uint64_t ino)
+{
+    struct access_times *t = &f->access_times;
+    struct file_use *use;
+    if (!f->config.atimes)
+        return;
+    inode_reports_remove_read(f->config.atimes, ino);
+    LOCK_UNTIL_RETURN(t);
+    HASH_FIND(hh, t->uses, &ino, sizeof ino, use);
+    if (!use)
+        return;
+    use->atime_ns = use->mtime_ns = (uint64_t)INT64_MIN;
+    use->next_ns = t->next_ns = 0;
+}
+
 bool access_times_await_read(struct frontend *f, const struct fs_attr *attr)
 {
     return is_old(f, attr) && open_files_have_reader(f->open_files, attr->ino) &&

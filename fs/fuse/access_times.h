@@ -30,6 +30,8 @@ void access_times_on_open(struct frontend *f, const struct fs_attr *attr, int fl
 void access_times_on_getattr(struct frontend *f, const struct fs_attr *attr, uint64_t handle);
 /* The open file @handle of @ino is the source of a copy. Worker threads. */
 void access_times_on_copy(struct frontend *f, uint64_t ino, uint64_t handle);
+/* A program sets the atime of @ino, which overrides the earlier uses even if it keeps its value. */
+void access_times_on_set(struct frontend *f, uint64_t ino);
 /* The next cached read of the file must reach the daemon, so @attr may have no timeout. */
 bool access_times_await_read(struct frontend *f, const struct fs_attr *attr);
 

@@ -1,5 +1,4 @@
 /* Operations that change something: encoded, handed to the node, answered when applied. */
-#include "fs/fuse/access_times.h"
 #include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
@@ -13,6 +12,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "fs/fuse/access_times.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/ops/relaxed.h"
 #include "fs/store/acl.h"
@@ -506,7 +506,9 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
     }
     if ((command.set & FS_SET_SIZE) && rights_clear_suid(fuse, ino))
         command.set |= FS_SET_KILL_PRIV;
-    const struct frontend *f = fuse_req_userdata(fuse);
+    struct frontend *f = fuse_req_userdata(fuse);
+    if (to_set & FUSE_SET_ATTR_ATIME)
+        access_times_on_set(f, ino);
     if ((command.set & FS_SET_SIZE) && store_level(f->config.store) >= LEVEL_CLOSE_EVENTS &&
         !open_files_have(f->open_files, ino, USE_WRITE))
         command.set |= FS_SET_UNOPENED;

@@ -32,6 +32,16 @@ bool inode_reports_add_read(struct inode_reports *r, uint64_t ino, uint64_t mtim
     return true;
 }
 
+void inode_reports_remove_read(struct inode_reports *r, uint64_t ino)
+{
+    size_t kept = 0;
+    LOCK_UNTIL_RETURN(r);
+    for (size_t i = 0; i < r->read_count; i++)
+        if (r->reads[i].ino != ino)
+            r->reads[kept++] = r->reads[i];
+    r->read_count = kept;
+}
+
 static size_t take_reads(struct inode_reports *r, uint64_t words[WORDS_MAX])
 {
     size_t count = 0;

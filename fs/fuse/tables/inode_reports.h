@@ -40,6 +40,8 @@ struct inode_reports {
 void inode_reports_on_change(struct inode_reports *r, const struct fs_change *change);
 /* Adds the file @ino, which had @mtime_ns, to the next FS_READ. False: that is full. Any thread. */
 [[nodiscard]] bool inode_reports_add_read(struct inode_reports *r, uint64_t ino, uint64_t mtime_ns);
+/* Takes @ino out of the next FS_READ. Any thread. */
+void inode_reports_remove_read(struct inode_reports *r, uint64_t ino);
 /* An FS_FORGET is in flight. */
 bool inode_reports_are_releasing(const struct inode_reports *r);
 /* Call about ten times a second, always from the same thread. */

@@ -146,3 +146,13 @@ def repeated_reads_and_mounts_without_atimes_write_nothing(c):
         read(there + "/link")
     await_earlier_uses(here, there)
     check(not is_old(here + "/file") and times() == before, "relatime allows one update: %s, %s" % (before, times()))
+
+
+@test(shared=True)
+def a_backup_that_restores_the_atimes_does_not_count_as_a_use(c):
+    names = ["file%d" % n for n in range(20)]
+    here, there = prepare(c, "preserved", *names)
+    run("tar", "--atime-preserve", "-cf", c.node(1) + "/preserved.tar", "-C", there, *names)
+    await_earlier_uses(here, there)
+    used = [name for name in names if not is_old(os.path.join(here, name))]
+    check(not used, "the atime that tar has restored is lost: %s" % used)
