@@ -80,7 +80,7 @@ static struct fuse_init_out negotiate(struct kernel_features *k, struct fuse_ini
         .max_background = BACKGROUND_MAX,
         .congestion_threshold = BACKGROUND_MAX * 3 / 4,
         .max_write = WRITE_SIZE_MAX,
-        .max_pages = flags & FUSE_MAX_PAGES ? (uint16_t)(WRITE_SIZE_MAX / getpagesize()) : 0,
+        .max_pages = (uint16_t)(flags & FUSE_MAX_PAGES ? WRITE_SIZE_MAX / getpagesize() : 0),
         .time_gran = 1,
     };
 }
