@@ -94,6 +94,8 @@ enum {
     LEVEL_SIXTEENTH = 16, /* version 1.1.0 */
     LEVEL_MAPPING_RESERVE = LEVEL_SIXTEENTH,
     LEVEL_LATE_CHANGES = LEVEL_SIXTEENTH,
+    /* The feature level of the last release. Files are served only from this level on. */
+    LEVEL_FLOOR = LEVEL_SIXTEENTH,
     LEVEL_FINISHED = LEVEL_SIXTEENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
