@@ -102,6 +102,7 @@ function(paxfs_module name)
 endfunction()
 
 add_subdirectory(base)
+add_subdirectory(migrate)
 add_subdirectory(consensus)
 add_subdirectory(rpc)
 add_subdirectory(fs)

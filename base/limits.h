@@ -67,8 +67,6 @@ enum {
     FORGET_INOS_MAX = 4096,              /* inodes in one FS_FORGET */
     LOCKS_MAX = 32768,                   /* of all files; `paxfs locks` lists them in one frame */
     LOCKS_PER_INODE_MAX = 8192,          /* held locks; a waiting one counts as LOCK_WAIT_COST */
-    OLD_LOCKS_MAX = 16384,               /* LOCKS_MAX below LEVEL_FOURTH */
-    OLD_LOCKS_PER_INODE_MAX = 1024,      /* LOCKS_PER_INODE_MAX below LEVEL_FOURTH */
     LOCK_WAIT_COST = 3,   /* a lock that is granted may split another one of its owner */
     LOCKS_APART_MAX = 64, /* held ones; from then on an owner's that touch are joined */
 

@@ -1,1 +1,1 @@
-paxfs_module(consensus FOLDERS arbiter links state LINKS base)
+paxfs_module(consensus FOLDERS arbiter links state LINKS base migrate)

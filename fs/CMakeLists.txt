@@ -1,4 +1,4 @@
-paxfs_module(fs LINKS base consensus)
+paxfs_module(fs LINKS base migrate consensus)
 add_subdirectory(store)
 add_subdirectory(writebehind)
 add_subdirectory(apply)

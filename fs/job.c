@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "migrate/old_rules.h"
 
 #define PIN_NS (NS_PER_S * 14 * 24 * 3600) /* time to notice an interrupted restore */
 
@@ -83,7 +83,8 @@ bool job_overlaps(const struct job *a, const struct job *b, uint32_t level)
     if (a->kind != JOB_RESTORE || b->kind != JOB_RESTORE)
         return false;
     return contains(a, b) || contains(b, a) ||
-           (level >= LEVEL_CONDITIONS && (may_be_nested(a, b) || may_be_nested(b, a)));
+           (!old_rule_applies(level, OLD_TRUNCATED_PATHS_DIFFER) &&
+            (may_be_nested(a, b) || may_be_nested(b, a)));
 }
 
 /* A time in the future, from a clock that was wrong, must not extend a limit for years. */

@@ -9,6 +9,7 @@ if(PAXFS_LIBFUZZER)
     ${CMAKE_SOURCE_DIR}/base/linux/mountinfo.c ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
+    ${CMAKE_SOURCE_DIR}/migrate/*.c ${CMAKE_SOURCE_DIR}/migrate/*/*.c
     ${CMAKE_SOURCE_DIR}/backup/format/*.c ${CMAKE_SOURCE_DIR}/backup/salvage/*.c
     ${CMAKE_SOURCE_DIR}/state/wal/wal*.c ${CMAKE_SOURCE_DIR}/backup/read/chain.c
     ${CMAKE_SOURCE_DIR}/backup/read/whole_backup.c)
@@ -169,7 +170,7 @@ foreach(source IN LISTS explorers)
   add_dependencies(tests_exhaust ${name})
   target_compile_definitions(${name} PRIVATE WINDOW=2 SLOTS_HELD_MAX=8 ENTRIES_MAX=4 SUBMITS_MAX=4
     SESSION_OPEN_MAX=4 INTAKE_MAX=8)
-  target_link_libraries(${name} PRIVATE base)
+  target_link_libraries(${name} PRIVATE base migrate)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS exhaust TIMEOUT 1800
     FAIL_REGULAR_EXPRESSION "Sanitizer:|runtime error:")

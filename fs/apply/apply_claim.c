@@ -1,11 +1,11 @@
 #include <errno.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/store/members.h"
+#include "migrate/old_rules.h"
 
 struct entries {
     uint32_t count;
@@ -62,7 +62,7 @@ static int find_target(struct apply *a, struct inode *inode)
     struct host_term *t;
     uint64_t holder;
     int rc = apply_dir(a, a->c->ino, inode);
-    if (rc != ENOTDIR || a->s->membership.level < LEVEL_FILE_CLAIMS)
+    if (rc != ENOTDIR)
         return rc;
     if (!inode_is_file(inode) || inode_claimed_with(inode) == 0)
         return EINVAL;
@@ -75,7 +75,8 @@ int apply_claim(struct apply *a)
     struct inode inode;
     if (a->s->membership.ahead != AHEAD_ON)
         return EPERM;
-    int rc = a->s->membership.level >= LEVEL_NINTH ? check_unclaimed(a) : 0;
+    int rc =
+        old_rule_applies(a->s->membership.level, OLD_REFUSED_CLAIM_RECALLS) ? 0 : check_unclaimed(a);
     if (rc == 0)
         rc = find_target(a, &inode);
     if (rc)
@@ -135,7 +136,8 @@ int apply_perform_ahead(struct apply *a, struct host_term *t, int (*perform)(str
 static bool advances_time(const struct apply *a, uint64_t time_ns)
 {
     const struct store *s = a->s;
-    bool was_set_back = s->membership.level >= LEVEL_FIFTEENTH && s->membership.clock_from != 0;
+    bool was_set_back = s->membership.clock_from != 0 &&
+                        !old_rule_applies(s->membership.level, OLD_WRITE_BEHIND_UNDOES_CLOCKS);
     return time_ns > s->meta.time_ns &&
            !(was_set_back && time_ns - a->proposed_ns >= TIME_AHEAD_NS);
 }

@@ -1,7 +1,6 @@
 /* Maintains the records of fs/store/read/writers.h. */
 #include <errno.h>
 
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/read/writers.h"
 
@@ -9,7 +8,7 @@ int apply_add_writer(const struct apply *a, uint64_t ino)
 {
     struct store *s = a->s;
     struct node_set audience, writers;
-    if (s->over || s->membership.level < LEVEL_CLOSE_EVENTS) /* no outcome depends on the record */
+    if (s->over) /* no outcome depends on the record */
         return 0;
     int rc = writers_get(s, s->txn, WRITERS_AUDIENCE, &audience);
     if (rc || audience.count == 0)
@@ -21,7 +20,7 @@ int apply_add_writer(const struct apply *a, uint64_t ino)
 int apply_move_writer(const struct apply *a, uint64_t former, uint64_t node)
 {
     struct node_set set;
-    int rc = a->s->membership.level < LEVEL_CLOSE_EVENTS ? -ENOENT : 0;
+    int rc = 0;
     for (uint64_t ino = WRITERS_AUDIENCE; rc == 0; ino++) {
         rc = writers_seek(a->s, a->s->txn, &ino, &set);
         if (rc == 0 && node_set_remove(&set, former)) {

@@ -2,7 +2,6 @@
 #include <linux/falloc.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/mark.h"
@@ -14,6 +13,7 @@
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
+#include "migrate/old_rules.h"
 
 static int check_file(const struct inode *inode)
 {
@@ -38,7 +38,7 @@ static bool has_ample_room(const struct apply *a, uint64_t size)
 static bool may_use_reserve(const struct apply *a)
 {
     return a->c->op == FS_WRITE && (a->c->flags & FS_WRITE_MAPPED) &&
-           a->s->membership.level >= LEVEL_MAPPING_RESERVE;
+           !old_rule_applies(a->s->membership.level, OLD_NO_MAPPING_RESERVE);
 }
 
 /* There is room for @size bytes at @offset. */
@@ -55,7 +55,7 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
 
 static void mark(const struct apply *a, struct inode *inode, enum mark_kind kind)
 {
-    if (a->s->membership.level >= LEVEL_MARKS)
+    if (!old_rule_applies(a->s->membership.level, OLD_NO_MARKS))
         inode->attr.mark = mark_renew(inode->attr.mark, kind, a->time_ns);
 }
 
@@ -63,7 +63,7 @@ static void mark(const struct apply *a, struct inode *inode, enum mark_kind kind
 static uint64_t size_to_write(const struct apply *a, const struct inode *inode, uint64_t offset)
 {
     uint64_t size = a->c->data_size;
-    if (!(a->c->flags & FS_WRITE_MAPPED) || a->s->membership.level < LEVEL_SEVENTH)
+    if (!(a->c->flags & FS_WRITE_MAPPED))
         return size;
     uint64_t left = offset < inode->attr.size ? inode->attr.size - offset : 0;
     return size < left ? size : left;
@@ -103,7 +103,8 @@ int apply_write(struct apply *a)
         rc = apply_put_modified(a, &inode);
         apply_emit_data(a, &inode.attr, offset, size);
     }
-    bool is_copied = (a->c->flags & FS_WRITE_COPIED) && a->s->membership.level >= LEVEL_THIRD;
+    bool is_copied = (a->c->flags & FS_WRITE_COPIED) &&
+                     !old_rule_applies(a->s->membership.level, OLD_COPIED_WRITE_OFFSET);
     a->outcome->attr = inode.attr;
     a->outcome->offset = is_copied ? size : offset;
     return rc;
@@ -149,7 +150,7 @@ static int punch(struct apply *a, struct inode *inode, uint64_t offset, uint64_t
  * way, so it derives the key from its own position, above all inode numbers, and uses none up. */
 static uint64_t new_data_id(const struct apply *a)
 {
-    if (a->term && a->s->membership.level >= LEVEL_FOURTH)
+    if (a->term && !old_rule_applies(a->s->membership.level, OLD_SPARSE_NUMBERS))
         return DATA_ID_OF_CHANGE | (a->term * TERM_CHANGES_MAX + a->term_change);
     return a->s->meta.next_ino++;
 }
@@ -210,7 +211,7 @@ static bool makes_clones(const struct apply *a, const struct source *from)
 {
     const struct fs_command *c = a->c;
     bool is_same_file = from->store == a->s && c->from_ino == c->ino;
-    return a->s->membership.level >= LEVEL_EIGHTH &&
+    return !old_rule_applies(a->s->membership.level, OLD_UNSHARED_SPACE) &&
            c->from_offset % CHUNK_SIZE == c->offset % CHUNK_SIZE &&
            (!is_same_file || c->offset % CHUNK_SIZE == 0);
 }
@@ -243,7 +244,7 @@ static int check_copy_room(struct apply *a, const struct source *from, const str
 static int share_piece(struct apply *a, const struct source *from, struct chunk_source chunk,
                        struct inode *to, uint64_t index, size_t size)
 {
-    if (a->s->membership.level < LEVEL_EIGHTH)
+    if (old_rule_applies(a->s->membership.level, OLD_UNSHARED_SPACE))
         return chunk_share(a->s, chunk, to->data, index, size, &to->attr.blocks);
     const struct chunk_clone clone = {chunk, to->data, index, size};
     return makes_clones(a, from) ? chunk_clone(a->s, &clone, &to->attr.blocks) : 0;

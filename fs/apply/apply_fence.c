@@ -3,17 +3,17 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
 #include "fs/touched.h"
+#include "migrate/old_rules.h"
 
 static bool has_fencing(const struct apply *a)
 {
-    return a->s->membership.level >= LEVEL_SEVENTH;
+    return !old_rule_applies(a->s->membership.level, OLD_NO_FENCES);
 }
 
 /* Returns NULL if @node is not a member. */
@@ -95,7 +95,7 @@ static int check_files(const struct apply *a)
 {
     const struct touched t = touched_by(a->c);
     struct locks_totals totals;
-    if (a->s->membership.level < LEVEL_ELEVENTH || t.inos[0] == 0)
+    if (old_rule_applies(a->s->membership.level, OLD_NO_LOCK_RELEASE) || t.inos[0] == 0)
         return 0;
     int rc = locks_read_totals(a->s, a->s->txn, &totals);
     if (rc || totals.cost == 0)
@@ -165,7 +165,8 @@ int apply_fence_end(struct apply *a)
         !follows_earlier_commands(a))
         return EAGAIN;
     struct cursor services = cursor_of(a->c->data, a->c->data_size);
-    lock_change_fn *end = a->s->membership.level >= LEVEL_ELEVENTH ? spend_records : end_fence;
+    lock_change_fn *end =
+        old_rule_applies(a->s->membership.level, OLD_NO_LOCK_RELEASE) ? end_fence : spend_records;
     int rc = 0;
     while (rc == 0 && services.left > 0) {
         uint16_t service = cursor_u16(&services);
@@ -207,7 +208,7 @@ int apply_session_expire(struct apply *a)
     const struct member *member = find_member(a, c->node);
     if (!session_expire(a->s->sessions, c->node, c->epoch, c->sequence))
         return 0;
-    if (a->s->membership.level >= LEVEL_FOURTH)
+    if (!old_rule_applies(a->s->membership.level, OLD_EXPIRY_KEEPS_CLAIMS))
         claims_end_host(a->s->claims, c->node);
     if (has_fencing(a) && member && member->role != MEMBER_LEAVING)
         return release(a, c->node, set_silent, true, 0);

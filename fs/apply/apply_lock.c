@@ -3,11 +3,11 @@
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/sessions.h"
+#include "migrate/old_rules.h"
 
 /* Locks ahead of the log (fs/store/claims.h): who else held something of the file, or waited for
  * it, could unlock or give up in any slot, and change what a command does. So they are changed
@@ -25,7 +25,7 @@ static struct lock asked(const struct apply *a)
 
 static bool has_releases(const struct apply *a)
 {
-    return a->s->membership.level >= LEVEL_ELEVENTH;
+    return !old_rule_applies(a->s->membership.level, OLD_NO_LOCK_RELEASE);
 }
 
 /* Load the table of the command's file. In their slots unlocks do not look at claims: nobody is
@@ -45,7 +45,7 @@ static int load(struct apply *a, struct lock_table **t)
 /* ENOLCK. Others may have filled the room since a lock was granted ahead: that is let in. */
 static int check_room(const struct apply *a)
 {
-    bool is_old = a->s->membership.level < LEVEL_FOURTH;
+    bool is_old = old_rule_applies(a->s->membership.level, OLD_LOCK_LIMITS);
     uint32_t file_max = is_old ? OLD_LOCKS_PER_INODE_MAX : LOCKS_PER_INODE_MAX;
     uint32_t max = is_old ? OLD_LOCKS_MAX : LOCKS_MAX;
     if (!a->term)
@@ -201,7 +201,8 @@ int apply_lock(struct apply *a)
         return answer(a, FS_LOCK_QUEUED);
     if (l.as.flags & FS_LOCK_FLOCK)
         give_back(t, &l);
-    if ((l.as.flags & FS_LOCK_FLOCK) && a->s->membership.level >= LEVEL_CONDITIONS)
+    if ((l.as.flags & FS_LOCK_FLOCK) &&
+        !old_rule_applies(a->s->membership.level, OLD_FLOCK_GETS_NEW_TIME))
         keep_time(t, &l);
     enum fs_lock_verdict verdict = FS_LOCK_GRANTED;
     if (!lock_table_take(t, &l)) {

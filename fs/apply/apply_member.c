@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/store/members.h"
+#include "migrate/old_rules.h"
 
 static void copy_text(char *to, size_t room, const char *from, uint32_t size)
 {
@@ -85,8 +86,9 @@ static enum membership_verdict set_address(struct apply *a)
     char address[ADDRESS_MAX + 1];
     copy_text(address, sizeof address, a->c->address, a->c->address_size);
     struct membership *m = &a->s->membership;
-    return m->level >= LEVEL_TENTH ? membership_take_address(m, a->c->node, address)
-                                   : membership_set_address(m, a->c->node, address);
+    if (old_rule_applies(m->level, OLD_NO_ADDRESS_EXCHANGE))
+        return membership_set_address(m, a->c->node, address);
+    return membership_take_address(m, a->c->node, address);
 }
 
 static enum membership_verdict (*const changes[])(struct apply *a) = {
@@ -126,10 +128,6 @@ int apply_membership(struct apply *a)
     struct membership *m = &a->s->membership;
     ASSERT(a->c->op < ARRAY_COUNT(changes));
     ASSERT(changes[a->c->op] != NULL);
-    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_ARBITER) && m->level < LEVEL_EIGHTH)
-        return EINVAL;
-    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_LIGHT) && m->level < LEVEL_FOURTEENTH)
-        return EINVAL;
     if (membership_is_empty(m)) { /* a state without members: nobody to change it */
         a->outcome->verdict = MEMBERSHIP_UNKNOWN;
         return 0;

@@ -1,6 +1,6 @@
 #include "fs/apply/apply_overtaking.h"
 
-#include "base/level.h"
+#include "migrate/old_rules.h"
 
 /* A host that has yielded had no changes left. The generation of a former member stays in the
  * record for good, but apply_check_fences() refuses its changes. */
@@ -21,7 +21,7 @@ static bool overtakes(const struct apply *a, struct inode_change change)
 
 static void note(const struct apply *a, const struct inode *inode, struct inode_change *change)
 {
-    if (a->s->membership.level < LEVEL_LATE_CHANGES || !inode_is_file(inode))
+    if (old_rule_applies(a->s->membership.level, OLD_NO_OVERTAKING) || !inode_is_file(inode))
         return;
     /* A late append must not hide the other host's change from the late writes that follow it. */
     if (overtakes(a, *change))

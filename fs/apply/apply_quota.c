@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/apply/apply_setting.h"
 
 enum { SCAN_ENTRIES_MAX = 128 }; /* per slot; their pages stay below BATCH_PAGES_MAX */
@@ -34,7 +33,7 @@ static int find_scan(struct apply *a, struct scan *scan)
     struct quota_setup setup;
     struct quota q, outer;
     *scan = (struct scan){.id = 0};
-    if (a->term || a->s->membership.level < LEVEL_SIXTH) /* no claims exist during a scan */
+    if (a->term) /* no claims exist during a scan */
         return 0;
     int rc = quota_setup_read(a->s, a->s->txn, &setup);
     if (rc || setup.scanning == 0)

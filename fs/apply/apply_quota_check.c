@@ -8,9 +8,9 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "fs/store/chunk.h"
 #include "fs/writebehind/write_buffer.h"
+#include "migrate/old_rules.h"
 
 enum { BLOCK_SIZE = 4096 }; /* the unit in which a chunk adds to st_blocks */
 
@@ -200,7 +200,8 @@ static bool fits(const struct quota *q, const struct need *n,
 static int refuse(struct apply *a, const struct quota *q)
 {
     struct quota_setup setup;
-    if (a->c->gid == FS_GID_RESTORE && a->s->membership.level >= LEVEL_TWELFTH)
+    if (a->c->gid == FS_GID_RESTORE &&
+        !old_rule_applies(a->s->membership.level, OLD_NO_RESTORE_GROUP))
         return 0;
     int rc = quota_setup_read(a->s, a->s->txn, &setup);
     if (rc || setup.scanning == q->id)

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "fs/touched.h"
 
 /* ---- changes of files ---- */
@@ -37,7 +36,7 @@ static int check_entry(struct apply *a, const struct touched_name *name)
 int apply_quota_check_owner(struct apply *a)
 {
     /* FS_RAISE_LEVEL changes the root directory only before quotas exist. */
-    if (a->term || a->s->membership.level < LEVEL_EIGHTH || a->c->op == FS_RAISE_LEVEL)
+    if (a->term || a->c->op == FS_RAISE_LEVEL)
         return 0;
     const struct touched t = touched_by(a->c);
     int rc = a->c->op == FS_TMPFILE ? check_inode(a, a->c->parent) : 0;
@@ -170,7 +169,7 @@ int apply_quota_unbar(struct apply *a)
 static int update_owned(struct apply *a, uint64_t former, uint64_t node, bool has_restarted)
 {
     struct quota q = {.id = 0};
-    int rc = a->s->membership.level < LEVEL_EIGHTH ? -ENOENT : 0;
+    int rc = 0;
     while (rc == 0 && (rc = quota_next(a->s, a->s->txn, q.id, &q)) == 0) {
         if (q.owner.node == former) {
             q.owner.node = node;

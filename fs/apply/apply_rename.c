@@ -2,10 +2,10 @@
 #include <linux/fs.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/store/space.h"
+#include "migrate/old_rules.h"
 
 /* One end of a rename: a name, and what it stands for. */
 struct end {
@@ -121,7 +121,7 @@ static int check_quota(struct apply *a, struct rename *r)
 static int prepare(struct apply *a, struct rename *r)
 {
     uint32_t flags = a->c->flags;
-    bool may_leave_whiteout = a->s->membership.level >= LEVEL_SECOND;
+    bool may_leave_whiteout = !old_rule_applies(a->s->membership.level, OLD_NO_WHITEOUT);
     if (flags & ~(uint32_t)(RENAME_NOREPLACE | RENAME_EXCHANGE |
                             (may_leave_whiteout ? RENAME_WHITEOUT : 0)))
         return EINVAL;

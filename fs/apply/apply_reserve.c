@@ -2,9 +2,9 @@
 
 #include <sys/param.h>
 
-#include "base/level.h"
 #include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/tree_snapshots.h"
+#include "migrate/old_rules.h"
 
 static bool can_be_part_of_restore(const struct fs_command *c)
 {
@@ -43,9 +43,10 @@ static int perform_with_reserve(struct apply *a, int (*perform)(struct apply *a)
 int apply_with_reserve(struct apply *a, int (*perform)(struct apply *a))
 {
     struct store *s = a->s;
-    if (s->membership.level < LEVEL_EIGHTH) {
+    if (old_rule_applies(s->membership.level, OLD_UNSHARED_SPACE)) {
         int rc = perform(a);
-        return rc == 0 && s->membership.level >= LEVEL_EIGHTH ? restore_reserve_begin(s) : rc;
+        bool has_risen = rc == 0 && !old_rule_applies(s->membership.level, OLD_UNSHARED_SPACE);
+        return has_risen ? restore_reserve_begin(s) : rc;
     }
     uint64_t newest = s->snapshots->totals.newest;
     bool can_spend = newest && s->meta.capacity && can_be_part_of_restore(a->c);

@@ -3,13 +3,12 @@
 #ifndef FS_APPLY_APPLY_SETTING_H
 #define FS_APPLY_APPLY_SETTING_H
 
-#include "base/level.h"
 #include "fs/apply/apply.h"
+#include "migrate/old_rules.h"
 
-/* Sessions store the outcome, so the verdict depends on the feature level. */
 static inline void apply_setting_verdict(struct apply *a, bool is_changed)
 {
-    if (a->s->membership.level >= LEVEL_CONDITIONS)
+    if (!old_rule_applies(a->s->membership.level, OLD_NO_SETTING_VERDICT))
         a->outcome->verdict = is_changed ? FS_VALUE_CHANGED : FS_VALUE_SAME;
 }
 

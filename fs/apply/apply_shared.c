@@ -1,10 +1,10 @@
 #include <errno.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_overtaking.h"
 #include "fs/store/orphan.h"
+#include "migrate/old_rules.h"
 
 /* A host may have write-behind changes to its claimed inodes that are not in the log yet. */
 static int check_claim(struct apply *a, struct inode *inode)
@@ -68,7 +68,7 @@ int apply_may_take(const struct apply *a, const struct inode *dir, const struct 
 
 void apply_named_in(const struct apply *a, struct inode *inode, uint64_t dir, bool is_only)
 {
-    if (a->s->membership.level >= LEVEL_THIRD)
+    if (!old_rule_applies(a->s->membership.level, OLD_NO_FILE_PARENT))
         inode->parent = is_only || inode->parent == dir ? dir : 0;
     if (inode->parent == 0) /* the claimer must know where the file can lose a name */
         inode->claim = 0;

@@ -2,11 +2,11 @@
 #include <linux/xattr.h>
 
 #include "base/cursor.h"
-#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
+#include "migrate/old_rules.h"
 
 static const char capability[] = "security.capability";
 
@@ -24,7 +24,7 @@ static bool is_in_group(const struct fs_command *c, uint32_t gid)
 /* Without group execute, sgid marks mandatory locking, and stays if the caller is in the group. */
 static bool loses_sgid(const struct apply *a, const struct inode *inode)
 {
-    bool checks_group = a->s->membership.level >= LEVEL_SECOND;
+    bool checks_group = !old_rule_applies(a->s->membership.level, OLD_SETGID_NEEDS_EXECUTE);
     return (inode->attr.mode & S_IXGRP) || (checks_group && !is_in_group(a->c, inode->attr.gid));
 }
 

@@ -5,9 +5,9 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
-#include "base/level.h"
 #include "fs/store/inode.h"
 #include "fs/store/records/record.h"
+#include "migrate/old_rules.h"
 
 enum {
     CLAIMS_VERSION = 1,
@@ -187,8 +187,8 @@ struct host_term *claims_begin(struct store *s, uint64_t node)
     t = find_place(c, node);
     if (!t)
         return NULL;
-    struct host_term next = {
-        .node = node, .number = c->last + 1, .is_dense = s->membership.level >= LEVEL_FOURTH};
+    bool is_dense = !old_rule_applies(s->membership.level, OLD_SPARSE_NUMBERS);
+    struct host_term next = {.node = node, .number = c->last + 1, .is_dense = is_dense};
     bool has_numbers = t->node == node && continue_range(&next, t);
     if (!has_numbers)
         reserve_range(&next, &s->meta);

@@ -1,12 +1,16 @@
-"""The top-level folders of the source, each with the folders that it may use. tests/structure/circles.py checks that."""
-LIBRARIES = {"base", "consensus", "fs", "rpc", "backup", "state"}
+"""The top-level folders of the source, each with the folders that it may use. tests/structure/circles.py checks that.
+
+The folders of migrate/ lie at different heights, between those of the other libraries. Their order follows from the
+rule that folders have no cycles."""
+LIBRARIES = {"base", "migrate", "consensus", "fs", "rpc", "backup", "state"}
 MAY_USE: dict[str, set[str]] = {
     "base": set(),
-    "consensus": {"base"},
-    "fs": {"base", "consensus"},
+    "migrate": {"base", "consensus", "fs", "backup"},
+    "consensus": {"base", "migrate"},
+    "fs": {"base", "migrate", "consensus"},
     "rpc": {"base", "consensus", "fs"},
-    "backup": {"base", "consensus", "fs"},
-    "state": {"base", "consensus", "fs", "rpc"},
+    "backup": {"base", "migrate", "consensus", "fs"},
+    "state": {"base", "migrate", "consensus", "fs", "rpc"},
     "volumes": LIBRARIES,
     "mount-helper": LIBRARIES,
     "node": LIBRARIES | {"mount-helper/holder"},

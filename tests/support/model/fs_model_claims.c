@@ -22,8 +22,6 @@ void model_rejoin_directory(struct model_node *n)
 
 static int claim_file(const struct model *m, struct model_node *n, uint64_t node)
 {
-    if (m->level < LEVEL_FILE_CLAIMS)
-        return ENOTDIR;
     if (!S_ISREG(n->attr.mode) || n->attr.nlink == 0 || n->up == 0)
         return EINVAL;
     if (claimer_of(m, n) == node)

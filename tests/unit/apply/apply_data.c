@@ -136,14 +136,10 @@ Test(apply_data, only_regular_files_are_written)
     cr_expect_eq(op_fallocate(&f, fifo, 0, 1, 0).error, ENODEV);
 }
 
-Test(apply_data, pages_of_a_mapping_do_not_extend_the_file_from_feature_level_7_on)
+Test(apply_data, pages_of_a_mapping_do_not_extend_the_file)
 {
-    store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_SIXTH);
-    file = made(op_create(&f, ROOT, "file", 0644, 0));
-    cr_expect_eq(op_write(&f, file, 0, "0123", 4, FS_WRITE_MAPPED).attr.size, 4);
-    store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}); /* off */
-    store_fixture_raise(&f, test_level(LEVEL_SEVENTH));
+    store_fixture_require(&f, LEVEL_SEVENTH);
+    cr_expect_eq(op_write(&f, file, 0, "0123", 4, 0).attr.size, 4);
     struct fs_outcome cut = op_write(&f, file, 2, "abcd", 4, FS_WRITE_MAPPED);
     cr_expect(cut.error == 0 && cut.offset == 2 && cut.attr.size == 4);
     for (uint64_t offset = 4; offset <= 2 * CHUNK_SIZE; offset *= 2) {

@@ -423,7 +423,7 @@ Test(apply_member, whoever_is_silent_may_be_oneself)
     cr_expect(store_fixture_is_sound(&f));
 }
 
-Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
+Test(apply_member, a_light_member_is_invited_only_as_a_learner)
 {
     uint8_t secret[SECRET_SIZE];
     memset(secret, 1, sizeof secret);
@@ -444,11 +444,7 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                     .data = secret,
                                     .data_size = sizeof secret};
     store_fixture_deinit(&f);
-    store_fixture_init_at(&f, 1, LEVEL_THIRTEENTH);
-    cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
-    expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_NOT_INVITED);
-
-    store_fixture_raise(&f, test_level(LEVEL_FOURTEENTH));
+    store_fixture_init_at(&f, 1, test_level(LEVEL_FOURTEENTH));
     invite.flags = FS_INVITE_LIGHT | FS_INVITE_VOTER;
     expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_LIGHT);
     invite.flags = FS_INVITE_LIGHT;

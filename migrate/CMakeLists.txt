@@ -1,0 +1,1 @@
+paxfs_module(migrate LINKS base)
