@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "rpc/layouts.h"
 #include "rpc/submitted.h"
 
@@ -138,7 +137,7 @@ static const char *entries_of(const struct field *f, const char *in)
     return f->kind >= LIST ? target_of(f, in) : in + f->at;
 }
 
-/* A message of a lower level has no list, not even an empty one. */
+/* The pointer of an empty or missing list can be NULL. */
 static const char *end_of(const struct field *f, const char *in)
 {
     const char *first = entries_of(f, in);
@@ -186,8 +185,6 @@ int codec_encode(const struct peer_message *m, uint32_t level, struct buffer *ou
     const struct layout *l = layout_of(m);
     const char *in = (const char *)m;
     uint32_t count = l->field_count;
-    if (l->may_grow && level < LEVEL_SECOND)
-        level = LEVEL_SECOND;
     while (l->fields[count - 1].level > level)
         count--;
     size_t size = HEAD_SIZE_MAX;

@@ -38,7 +38,7 @@ enum peer_kind {
     PEER_REPORT,
     PEER_HOST,     /* what a node says of its host, besides its status */
     PEER_HANDOVER, /* `paxfs leader transfer` on another host: lead no longer */
-    PEER_LEVEL,    /* the next level: twice a second, to those whose hello names a level */
+    PEER_LEVEL,    /* the next level, twice a second */
     PEER_DIFF_GET, /* a question about the sender's state; the reply is PEER_SNAPSHOT_DATA */
     PEER_MEMBERS,  /* the membership record, for an arbiter, twice a second */
     PEER_PROGRESS, /* the sender's incarnation and last synced log batch, twice a second */
@@ -52,8 +52,8 @@ enum peer_kind {
 #define VERSION_TEXT_MAX   31
 #define HOST_NAME_TEXT_MAX 64
 
-/* The latest state of the receiver that the sender knows (node/members/copies.h). From LEVEL_TENTH
- * on; a zero means that it knows none. */
+/* The latest state of the receiver that the sender knows (node/members/copies.h). A zero means
+ * that it knows none. */
 struct peer_seen {
     uint64_t node_id;
     uint64_t life, batch;  /* from the receiver's last PEER_PROGRESS */
@@ -88,7 +88,7 @@ struct peer_hello {
     /* How often a daemon has started on the sender's directory, and a number of this process alone:
      * two processes of one life run on two copies of it. */
     uint64_t life, process;
-    uint32_t level; /* the highest that the sender's program knows (base/level.h); 0: the first */
+    uint32_t level; /* the highest that the sender's program knows (base/level.h) */
     char program[VERSION_TEXT_MAX + 1]; /* its version */
     struct peer_seen seen;
 };
@@ -110,10 +110,10 @@ struct peer_status {
     uint64_t met;      /* hash of all members' ids as this node knows them; 0: it has not met all */
     uint64_t capacity; /* bytes of files that its disk can hold; 0: not known */
     bool disk_short;   /* so short of them that it takes no part */
-    bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
-    bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
-    uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_FOURTEENTH on */
-    bool is_relaxed; /* its mount has the option `relaxed`; from LEVEL_LATE_CHANGES on */
+    bool is_damaged;   /* its store has a corrupt record */
+    bool mount_fails;  /* calls on its mount fail or wait */
+    uint64_t light_digest[2]; /* at digest_slot; zero: not known */
+    bool is_relaxed; /* its mount has the option `relaxed` */
 };
 
 /* node/members/levels.h */
@@ -147,11 +147,10 @@ struct incident_record {
 struct peer_host {
     uint64_t disk_total, disk_free;     /* bytes, where its state is */
     char version[VERSION_TEXT_MAX + 1]; /* of the program */
-    /* From LEVEL_FOURTH on; otherwise 0 and "". */
     uint64_t snapshot_size; /* estimated bytes of a snapshot of its store */
     char name[HOST_NAME_TEXT_MAX + 1];
     struct peer_traffic traffic;
-    struct incident_record incidents; /* from LEVEL_INCIDENTS on */
+    struct incident_record incidents;
 };
 
 /* Node ids, none 0: what is a seat here may be another one there. */
@@ -190,8 +189,8 @@ struct peer_joined {
     char refused[256];                         /* why not; "": it is a member */
     struct joined_member members[MEMBERS_MAX]; /* by seat */
     struct keyring keys;                       /* of the cluster; none: it speaks plain text */
-    bool is_arbiter;                           /* of the new member; from LEVEL_EIGHTH on */
-    bool is_light;                             /* of the new member; from LEVEL_FOURTEENTH on */
+    bool is_arbiter;                           /* of the new member */
+    bool is_light;                             /* of the new member */
 };
 
 struct peer_members {
@@ -322,7 +321,7 @@ struct member_proof {
 struct peer_proofs {
     uint32_t count;
     struct member_proof members[MEMBERS_MAX];
-    uint32_t port; /* the sender's enum port_proof; from LEVEL_INCIDENTS on */
+    uint32_t port; /* the sender's enum port_proof */
 };
 
 /* The fields after `number` are those of struct chunk_span in fs/fetch.h. */

@@ -188,7 +188,7 @@ static void stage_other(struct staging *s)
 {
     struct connection *c = s->connection;
     const struct buffer *b = &c->others.head->buffer;
-    if (c->others_sent == 0 && c->sends_parts && b->size > s->left) {
+    if (c->others_sent == 0 && c->established && b->size > s->left) {
         put_header(s, FRAME_BEGIN, b->size - FRAME_HEADER_SIZE);
         c->others_sent = FRAME_HEADER_SIZE;
         c->is_in_parts = true;

@@ -99,7 +99,6 @@ struct connection {
     struct outgoing_queue urgent, others;
     size_t others_sent; /* bytes of the first of `others` that were staged */
     bool is_in_parts;   /* the first of `others` goes in parts, which urgent frames may pass */
-    bool sends_parts;   /* long frames leave in parts: the other side takes them */
     uint64_t queued_bytes, queued_frames, unflushed_bytes;
     bool is_flush_due; /* before the loop waits; not set for frames that may wait longer */
     bool shutting_down; /* once the queue is empty */

@@ -358,10 +358,12 @@ static void take_message(struct params *p, const msgpack_object *method, struct 
 {
     const struct layout *l = layout_find(method->via.str.ptr, method->via.str.size, m);
     p->decoder->is_p2a = m->kind == PEER_PAXOS && m->paxos.kind == MESSAGE_P2A;
+    bool may_end = false;
     for (uint32_t i = 0; l && i < l->field_count; i++) {
         const struct field *f = &l->fields[i];
-        if (f->level != 0 && p->left == 0)
-            break; /* of a lower level */
+        may_end |= f->may_be_missing || f->level != 0;
+        if (may_end && p->left == 0)
+            break;
         if (has_entries(f))
             take_list(p, f, (char *)m);
         else

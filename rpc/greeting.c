@@ -8,6 +8,11 @@
 #include "base/log.h"
 #include "rpc/transport_internal.h"
 
+/* Unlike transport_outdated, this does not stop the refused daemon. One host that is upgraded too
+ * early must not stop the other members, which can still serve the files. */
+static const char below_floor[] =
+    "the refused host's paxfs is too old to connect to paxfs " PAXFS_VERSION ": upgrade it there";
+
 static struct peer_seen seen_of(const struct transport *t, uint32_t index)
 {
     const struct transport_callbacks *cb = &t->config.callbacks;
@@ -64,7 +69,7 @@ static bool may_dial(const struct transport *t, uint32_t index)
 static const char *judge_level(const struct transport *t, const struct peer_hello *h,
                                const char *reason)
 {
-    bool is_outdated = t->level > LEVEL_FIRST && h->level < t->level;
+    bool is_outdated = h->level < t->cluster_level;
     bool is_final = reason == transport_retired || reason == transport_copied;
     return is_outdated && !is_final ? transport_outdated : reason;
 }
@@ -82,6 +87,10 @@ static const char *judge(struct transport *t, const struct connection *c,
     if (t->self == NOBODY)
         return "the refusing host is not a member";
     uint32_t seat = seats_by_name(t, h->name);
+    if (h->level < LEVEL_FLOOR) {
+        *index = seat == t->self ? NOBODY : seat;
+        return judge_level(t, h, below_floor);
+    }
     if (seat == NOBODY) {
         const char *reason = cb->on_unknown ? cb->on_unknown(cb->context, h) : NULL;
         return judge_level(t, h, reason ? reason : "not a member of this cluster");
@@ -136,18 +145,25 @@ static void establish(struct transport *t, struct connection *c, const struct pe
     p->node_id = h->node_id;
     p->keys_refused = 0;
     p->alive = (struct peer_alive){1, {t->node_id}}; /* of others it has yet to tell */
-    sharing_on_connected(t, p, h->level);
+    p->proof = (struct link_proof){};
     c->established = true;
     c->index = c->lane = index;
     c->state = CONNECTION_UP;
     c->since_ns = clock_now_ns();
     c->reader.size_max = 0;
     c->reader.takes_parts = true;
-    c->sends_parts = t->level >= LEVEL_SECOND;
     if (!c->dialled)
         greeting_send(t, c);
     relaying_on_connected(t, index, c->since_ns);
     t->config.callbacks.on_state(t->config.callbacks.context, index, true, "");
+}
+
+static void note_program(struct transport *t, uint32_t index, const struct peer_hello *h)
+{
+    struct peer *p = &t->peers[index];
+    bool is_outdated = h->level < transport_level(t) && !p->live;
+    const char *program = h->program[0] ? h->program : "unknown";
+    snprintf(p->outdated_program, sizeof p->outdated_program, "%s", is_outdated ? program : "");
 }
 
 void greeting_on_hello(struct transport *t, struct connection *c, const struct peer_hello *h)
@@ -156,6 +172,8 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     const char *reason = judge(t, c, h, &index);
     if (t->closing || c->state != CONNECTION_GREETING)
         return;
+    if (index != NOBODY)
+        note_program(t, index, h);
     if (!reason) {
         establish(t, c, h, index);
         return;
@@ -175,7 +193,7 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
 
 void greeting_refuse_probe(struct transport *t, struct connection *c)
 {
-    refuse(t, c, NOBODY, "not a member of this cluster", LEVEL_TWELFTH);
+    refuse(t, c, NOBODY, "not a member of this cluster", LEVEL_FLOOR);
 }
 
 void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m)

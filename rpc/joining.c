@@ -15,14 +15,12 @@ struct join_request {
     bool is_by_token;
 };
 
-static void answer_on(struct connection *c, const struct peer_joined *answer)
+/* A refused host may not support the cluster's feature level. */
+static void answer_on(const struct transport *t, struct connection *c,
+                      const struct peer_joined *answer)
 {
     struct peer_message m = {.kind = PEER_JOINED, .joined = *answer};
-    /* A host of any version must be able to read a refusal. */
-    transport_send_on(c, &m,
-                      answer->is_light     ? LEVEL_FOURTEENTH
-                      : answer->is_arbiter ? LEVEL_EIGHTH
-                                           : 0);
+    transport_send_on(c, &m, answer->refused[0] ? LEVEL_FLOOR : transport_level(t));
     transport_part(c);
 }
 
@@ -37,7 +35,7 @@ static const char *judge(const struct transport *t, const struct connection *c,
 {
     if (join->protocol_min > PROTOCOL || join->protocol_max < PROTOCOL)
         return "no common protocol version: upgrade the older host";
-    if (t->level > LEVEL_FIRST && join->level < t->level)
+    if (join->level < transport_level(t))
         return transport_outdated;
     if (join->cluster_id != t->config.cluster_id)
         return "the host at this address belongs to a different cluster";
@@ -60,7 +58,7 @@ void joining_on_join(struct transport *t, struct connection *c, const struct pee
         struct peer_joined answer = {0};
         snprintf(answer.refused, sizeof answer.refused, "%s", reason);
         strangers_note(t, c, join->name, reason);
-        answer_on(c, &answer);
+        answer_on(t, c, &answer);
         return;
     }
     *r = (struct join_request){.next = t->joins, .connection = c, .is_by_token = is_by_token(c)};
@@ -87,7 +85,7 @@ void transport_answer_join(struct transport *t, struct join_request *r,
     *at = r->next;
     t->join_count--;
     if (r->connection)
-        answer_on(r->connection, answer);
+        answer_on(t, r->connection, answer);
     free(r);
 }
 

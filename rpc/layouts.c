@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 
 /* Initialisers leave out the members of a struct field that its kind does not use. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
@@ -86,7 +85,7 @@ static const struct field p1a[] = {
     {BALLOT, AT(paxos.p1a.ballot)},
     {NONZERO, AT(paxos.p1a.slot_first)},
     {LIST, AT(paxos.p1a.runs), VOTE_RUNS_MAX, AT(paxos.p1a.run_count),
-     ENTRIES(struct vote_run, vote_run), .level = LEVEL_SECOND},
+     ENTRIES(struct vote_run, vote_run), .may_be_missing = true},
 };
 
 static const struct field p1b[] = {
@@ -105,8 +104,8 @@ static const struct field p2a[] = {
     {U64, AT(paxos.p2a.decided_through)},
     {LIST, AT(paxos.p2a.pvalues), ENTRIES_MAX, AT(paxos.p2a.count), ENTRIES(struct pvalue, value)},
     {LIST, AT(paxos.p2a.holders), MEMBERS_MAX, AT(paxos.p2a.holder_count),
-     ENTRIES(struct holder, holder), .level = LEVEL_NINTH},
-    {U32, AT(paxos.p2a.deciders), .level = LEVEL_NINTH},
+     ENTRIES(struct holder, holder), .may_be_missing = true},
+    {U32, AT(paxos.p2a.deciders)},
 };
 
 static const struct field p2b[] = {
@@ -125,15 +124,15 @@ static const struct field heartbeat[] = {
     {U64, AT(paxos.heartbeat.sent_ns)},
     {U64, AT(paxos.heartbeat.decided_through)},
     {U64, AT(paxos.heartbeat.collect_through)},
-    {U64, AT(paxos.heartbeat.delay_ns), .level = LEVEL_FIFTH},
-    {BOOL, AT(paxos.heartbeat.asks_trips), .level = LEVEL_EIGHTH},
-    {U32, AT(paxos.heartbeat.lease_refusals), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat.standby.base), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat.standby.lowest_mark), .level = LEVEL_EIGHTH},
-    {U32, AT(paxos.heartbeat.standby.outdated), .level = LEVEL_EIGHTH},
-    {U32, AT(paxos.heartbeat.standby.log_percent), .level = LEVEL_EIGHTH},
-    {BOOL, AT(paxos.heartbeat.standby.is_used), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat.lease_ns), .level = LEVEL_THIRTEENTH},
+    {U64, AT(paxos.heartbeat.delay_ns), .may_be_missing = true},
+    {BOOL, AT(paxos.heartbeat.asks_trips)},
+    {U32, AT(paxos.heartbeat.lease_refusals)},
+    {U64, AT(paxos.heartbeat.standby.base)},
+    {U64, AT(paxos.heartbeat.standby.lowest_mark)},
+    {U32, AT(paxos.heartbeat.standby.outdated)},
+    {U32, AT(paxos.heartbeat.standby.log_percent)},
+    {BOOL, AT(paxos.heartbeat.standby.is_used)},
+    {U64, AT(paxos.heartbeat.lease_ns)},
 };
 
 static const struct field heartbeat_ack[] = {
@@ -144,12 +143,12 @@ static const struct field heartbeat_ack[] = {
     {U64, AT(paxos.heartbeat_ack.decided_through)},
     {U64, AT(paxos.heartbeat_ack.checkpointed)},
     {U64, AT(paxos.heartbeat_ack.wall_ns)},
-    {BOOL, AT(paxos.heartbeat_ack.has_faster_links), .level = LEVEL_FIFTH},
-    {U64, AT(paxos.heartbeat_ack.trip_ns), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat_ack.standby.mark), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat_ack.standby.base), .level = LEVEL_EIGHTH},
-    {U32, AT(paxos.heartbeat_ack.standby.log_percent), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat_ack.undecided), .level = LEVEL_NINTH},
+    {BOOL, AT(paxos.heartbeat_ack.has_faster_links), .may_be_missing = true},
+    {U64, AT(paxos.heartbeat_ack.trip_ns)},
+    {U64, AT(paxos.heartbeat_ack.standby.mark)},
+    {U64, AT(paxos.heartbeat_ack.standby.base)},
+    {U32, AT(paxos.heartbeat_ack.standby.log_percent)},
+    {U64, AT(paxos.heartbeat_ack.undecided)},
 };
 
 static const struct field submit[] = {
@@ -189,7 +188,7 @@ static const struct field lease_ask[] = {
     {BALLOT, AT(paxos.lease_ask.ballot)},
     {U64, AT(paxos.lease_ask.life)},
     {U64, AT(paxos.lease_ask.sent_ns)},
-    {U32, AT(paxos.lease_ask.demand), .level = LEVEL_TWELFTH},
+    {U32, AT(paxos.lease_ask.demand), .may_be_missing = true},
 };
 
 static const struct field lease_grant[] = {
@@ -207,7 +206,7 @@ static const struct field lease_ack[] = {
 static const struct field held[] = {
     {BALLOT, AT(paxos.held.ballot)},
     {U64, AT(paxos.held.through)},
-    {BOOL, AT(paxos.held.is_synced), .level = LEVEL_FIFTH},
+    {BOOL, AT(paxos.held.is_synced), .may_be_missing = true},
 };
 
 /* ---- messages of the transport and the node ---- */
@@ -222,23 +221,23 @@ static const struct field hello[] = {
     {U64, AT(hello.version)},
     {U64, AT(hello.life)},
     {U64, AT(hello.process)},
-    {U32, AT(hello.level), .level = LEVEL_SECOND},
-    {TEXT, AT(hello.program), SIZE(hello.program), .level = LEVEL_SECOND},
-    {U64, AT(hello.seen.node_id), .level = LEVEL_TENTH},
-    {U64, AT(hello.seen.life), .level = LEVEL_TENTH},
-    {U64, AT(hello.seen.batch), .level = LEVEL_TENTH},
-    {U64, AT(hello.seen.session_life), .level = LEVEL_TENTH},
+    {U32, AT(hello.level), .may_be_missing = true},
+    {TEXT, AT(hello.program), SIZE(hello.program)},
+    {U64, AT(hello.seen.node_id)},
+    {U64, AT(hello.seen.life)},
+    {U64, AT(hello.seen.batch)},
+    {U64, AT(hello.seen.session_life)},
 };
 
 static const struct field refuse[] = {
     {TEXT, AT(refuse.reason), SIZE(refuse.reason)},
     {BOOL, AT(refuse.retired)},
     {BOOL, AT(refuse.copied)},
-    {BOOL, AT(refuse.outdated), .level = LEVEL_SECOND},
-    {U64, AT(refuse.seen.node_id), .level = LEVEL_TENTH},
-    {U64, AT(refuse.seen.life), .level = LEVEL_TENTH},
-    {U64, AT(refuse.seen.batch), .level = LEVEL_TENTH},
-    {U64, AT(refuse.seen.session_life), .level = LEVEL_TENTH},
+    {BOOL, AT(refuse.outdated), .may_be_missing = true},
+    {U64, AT(refuse.seen.node_id)},
+    {U64, AT(refuse.seen.life)},
+    {U64, AT(refuse.seen.batch)},
+    {U64, AT(refuse.seen.session_life)},
 };
 
 static const struct field status[] = {
@@ -252,11 +251,11 @@ static const struct field status[] = {
     {U64, AT(status.met)},
     {U64, AT(status.capacity)},
     {BOOL, AT(status.disk_short)},
-    {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
-    {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
-    {U64, AT(status.light_digest[0]), .level = LEVEL_FOURTEENTH},
-    {U64, AT(status.light_digest[1]), .level = LEVEL_FOURTEENTH},
-    {BOOL, AT(status.is_relaxed), .level = LEVEL_LATE_CHANGES},
+    {BOOL, AT(status.is_damaged), .may_be_missing = true},
+    {BOOL, AT(status.mount_fails)},
+    {U64, AT(status.light_digest[0])},
+    {U64, AT(status.light_digest[1])},
+    {BOOL, AT(status.is_relaxed)},
 };
 
 static const struct field alive[] = {
@@ -278,8 +277,8 @@ static const struct field join[] = {
     {NAME, AT(join.name), SIZE(join.name)},
     {NAME, AT(join.address), SIZE(join.address)},
     {U64, AT(join.former)},
-    {U32, AT(join.level), .level = LEVEL_SECOND},
-    {U64, AT(join.capacity), .level = LEVEL_FOURTH},
+    {U32, AT(join.level), .may_be_missing = true},
+    {U64, AT(join.capacity)},
 };
 
 static const struct field joined[] = {
@@ -287,8 +286,8 @@ static const struct field joined[] = {
     {SEATS, AT(joined.members), MEMBERS_MAX, 0, ENTRIES(struct joined_member, member)},
     {ARRAY, AT(joined.keys.keys), KEYS_MAX, AT(joined.keys.count),
      ENTRIES(struct cluster_key, key)},
-    {BOOL, AT(joined.is_arbiter), .level = LEVEL_EIGHTH},
-    {BOOL, AT(joined.is_light), .level = LEVEL_FOURTEENTH},
+    {BOOL, AT(joined.is_arbiter), .may_be_missing = true},
+    {BOOL, AT(joined.is_light)},
 };
 
 static const struct field members[] = {
@@ -363,7 +362,7 @@ static const struct field trace[] = {
     {U32, AT(trace.size)},
     {ARRAY, AT(trace.votes), MEMBERS_MAX, AT(trace.vote_count),
      ENTRIES(struct trace_vote, trace_vote)},
-    {BOOL, AT(trace.is_decider), .level = LEVEL_NINTH},
+    {BOOL, AT(trace.is_decider), .may_be_missing = true},
 };
 
 static const struct field report_get[] = {
@@ -379,18 +378,18 @@ static const struct field host[] = {
     {U64, AT(host.disk_total)},
     {U64, AT(host.disk_free)},
     {TEXT, AT(host.version), SIZE(host.version)},
-    {U64, AT(host.snapshot_size), .level = LEVEL_FOURTH},
-    {TEXT, AT(host.name), SIZE(host.name), .level = LEVEL_FOURTH},
-    {U64, AT(host.traffic.uptime_ms), .level = LEVEL_FOURTH},
-    {U64, AT(host.traffic.calls), .level = LEVEL_FOURTH},
-    {U64, AT(host.traffic.bytes_read), .level = LEVEL_FOURTH},
-    {U64, AT(host.traffic.bytes_written), .level = LEVEL_FOURTH},
-    {U64, AT(host.incidents.total), .level = LEVEL_INCIDENTS},
-    {U64, AT(host.incidents.last_time_s), .level = LEVEL_INCIDENTS},
-    {U64, AT(host.incidents.counts[INCIDENT_REPAIR]), .level = LEVEL_INCIDENTS},
-    {U64, AT(host.incidents.counts[INCIDENT_QUARANTINE]), .level = LEVEL_INCIDENTS},
-    {U64, AT(host.incidents.counts[INCIDENT_LOST_LOG]), .level = LEVEL_INCIDENTS},
-    {U64, AT(host.incidents.counts[INCIDENT_EXIT]), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.snapshot_size), .may_be_missing = true},
+    {TEXT, AT(host.name), SIZE(host.name)},
+    {U64, AT(host.traffic.uptime_ms)},
+    {U64, AT(host.traffic.calls)},
+    {U64, AT(host.traffic.bytes_read)},
+    {U64, AT(host.traffic.bytes_written)},
+    {U64, AT(host.incidents.total)},
+    {U64, AT(host.incidents.last_time_s)},
+    {U64, AT(host.incidents.counts[INCIDENT_REPAIR])},
+    {U64, AT(host.incidents.counts[INCIDENT_QUARANTINE])},
+    {U64, AT(host.incidents.counts[INCIDENT_LOST_LOG])},
+    {U64, AT(host.incidents.counts[INCIDENT_EXIT])},
 };
 
 static const struct field handover[] = {
@@ -411,7 +410,7 @@ static const struct field progress[] = {
     {U64, AT(progress.seen.batch)},
     {U64, AT(progress.seen.session_life)},
     {ARRAY, AT(progress.positions), MEMBERS_MAX, AT(progress.position_count),
-     ENTRIES(struct peer_position, position), .level = LEVEL_TWELFTH},
+     ENTRIES(struct peer_position, position), .may_be_missing = true},
 };
 
 static const struct field probe[] = {
@@ -424,7 +423,7 @@ static const struct field probe[] = {
 static const struct field proofs[] = {
     {ARRAY, AT(proofs.members), MEMBERS_MAX, AT(proofs.count),
      ENTRIES(struct member_proof, member_proof)},
-    {U32, AT(proofs.port), .level = LEVEL_INCIDENTS},
+    {U32, AT(proofs.port), .may_be_missing = true},
 };
 
 static const struct field chunk_get[] = {
@@ -573,7 +572,7 @@ static const struct layout layouts[] = {
     [MESSAGE_LEASE_ASK] = {"lease_ask", FIELDS(lease_ask)},
     [MESSAGE_LEASE_GRANT] = {"lease_grant", FIELDS(lease_grant)},
     [MESSAGE_LEASE_ACK] = {"lease_ack", FIELDS(lease_ack)},
-    [MESSAGE_HELD] = {"held", FIELDS(held)}, /* from LEVEL_FOURTH on */
+    [MESSAGE_HELD] = {"held", FIELDS(held)},
     [OWN + PEER_HELLO] = {"hello", FIELDS(hello), complete_hello, true},
     [OWN + PEER_REFUSE] = {"refuse", FIELDS(refuse)},
     [OWN + PEER_STATUS] = {"status", FIELDS(status)},
@@ -595,13 +594,11 @@ static const struct layout layouts[] = {
     [OWN + PEER_HOST] = {"host", FIELDS(host)},
     [OWN + PEER_HANDOVER] = {"handover", FIELDS(handover)},
     [OWN + PEER_LEVEL] = {"level", FIELDS(level)},
-    [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
-    [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},    /* from LEVEL_EIGHTH on */
-    [OWN + PEER_PROGRESS] = {"progress", FIELDS(progress)}, /* from LEVEL_TENTH on */
-    /* Only to members whose hello names LEVEL_TWELFTH or higher: */
+    [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)},
+    [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},
+    [OWN + PEER_PROGRESS] = {"progress", FIELDS(progress)},
     [OWN + PEER_PROBE] = {"probe", FIELDS(probe)},
     [OWN + PEER_PROOFS] = {"proofs", FIELDS(proofs), complete_proofs},
-    /* From LEVEL_FOURTEENTH on: */
     [OWN + PEER_CHUNK_GET] = {"chunk_get", FIELDS(chunk_get), complete_chunk_get},
     [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
     [OWN + PEER_STUBS_GET] = {"stubs_get", FIELDS(snapshot_get)},

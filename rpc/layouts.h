@@ -36,7 +36,11 @@ struct field {
      * an array. */
     const struct field *entry_fields;
     uint32_t entry_field_count, entry_size;
-    uint32_t level; /* sent from this feature level on; trailing fields only */
+    /* A received message can end before this field or any later one. Missing fields are zero. */
+    bool may_be_missing;
+    /* The first feature level that sends the field; 0: all. Only trailing fields have one, and they
+     * may be missing. */
+    uint32_t level;
 };
 
 static inline bool has_entries(const struct field *f)
@@ -51,8 +55,7 @@ struct layout {
     /* Checks the constraints between the fields of a received message, and fills in the fields that
      * are not sent. Returns false to reject the message. May be NULL. */
     bool (*complete)(struct peer_message *m);
-    /* Receivers ignore unknown fields, and the fields of LEVEL_SECOND are sent at any level. */
-    bool may_grow;
+    bool may_grow; /* receivers ignore unknown fields */
 };
 
 const struct layout *layout_of(const struct peer_message *m);

@@ -3,7 +3,6 @@
  * It would need a connection from a member (rpc/dial_back.c), but its existing connections keep
  * working when its advertised port is closed. It cannot dial that address itself, because many
  * routers do not forward a host's packets back to it. It therefore asks the members for probes. */
-#include "base/level.h"
 #include "rpc/transport_internal.h"
 
 #define VALID_NS    (10 * NS_PER_S)
@@ -20,7 +19,7 @@ static bool can_test(const struct transport *t)
     bool has_link = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         has_link |= t->peers[i].live != NULL;
-    return has_link && t->is_translated && t->level >= LEVEL_INCIDENTS;
+    return has_link && t->is_translated;
 }
 
 static bool has_free_link(const struct transport *t)

@@ -39,7 +39,7 @@ static void send_step(const struct transport *t, struct connection *c, uint32_t 
                                        .padding = padding}};
     c->state = CONNECTION_PROBING;
     c->reader.size_max = PROBE_PADDING_MAX + PROBE_FIELDS_SIZE;
-    transport_send_on(c, &m, LEVEL_TWELFTH);
+    transport_send_on(c, &m, LEVEL_FLOOR);
 }
 
 void probing_begin(const struct transport *t, struct connection *c)
@@ -90,7 +90,7 @@ void probing_tend(struct transport *t, uint64_t now, uint64_t elapsed_ns)
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct peer *p = &t->peers[i];
         struct link_proof *proof = &p->proof;
-        if (!p->live || !proof->is_supported)
+        if (!p->live)
             continue;
         /* A saturated link can starve a probe. The receiver of that data still reports a stall. */
         if (!proof->has_large || !p->live->is_writing)

@@ -15,7 +15,7 @@
 static void send_to(const struct transport *t, struct peer *p, const struct peer_message *m,
                     uint64_t sent_ns, bool is_urgent)
 {
-    struct outgoing *o = p->live ? transport_encode(m, t->level) : NULL;
+    struct outgoing *o = p->live ? transport_encode(m, transport_level(t)) : NULL;
     if (!o)
         return;
     o->sent_ns = sent_ns;

@@ -1,6 +1,5 @@
 /* rpc/sharing.c: sends this host's test results to the members whenever they change, and
  * combines the results of all members. */
-#include "base/level.h"
 #include "rpc/transport_internal.h"
 
 /* Two members that are both up need at most this long to connect and to complete a probe. */
@@ -18,13 +17,11 @@ static struct member_proof describe(const struct transport *t, uint32_t member)
     struct member_proof entry = {.disk = DISK_UNKNOWN};
     if (member == t->self)
         entry = t->own_proof;
-    else if (!p->proof.is_supported) /* an older version runs no tests, and has to be trusted */
-        entry = (struct member_proof){.disk = DISK_PROVED, .has_store = true};
     for (uint32_t i = 0; i < p->proof.report.count; i++)
         if (p->proof.report.members[i].node == p->node_id)
             entry = p->proof.report.members[i];
     entry.node = p->node_id;
-    entry.has_large = p->proof.has_large || !p->proof.is_supported;
+    entry.has_large = p->proof.has_large;
     return entry;
 }
 
@@ -44,23 +41,12 @@ struct link_view {
     uint32_t connected, large;
 };
 
-/* An older version reports only the members from which it has just received data. */
-static struct link_view view_of_older(const struct link_proof *proof)
-{
-    uint32_t connected = 0;
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        connected |= (uint32_t)(proof->hears_for_ns[i] > 0) << i;
-    return (struct link_view){connected, connected};
-}
-
 /* Also adds the disks that @reporter knows best to @all. */
 static struct link_view read_report(const struct transport *t, uint32_t reporter,
                                     struct proofs *all)
 {
     const struct link_proof *proof = &t->peers[reporter].proof;
     bool is_own = reporter == t->self;
-    if (!is_own && !proof->is_supported)
-        return view_of_older(proof);
     const struct peer_proofs report = is_own ? own_report(t) : proof->report;
     struct link_view view = {0};
     all->with_closed_port |= (uint32_t)(report.port == PORT_CLOSED) << reporter;
@@ -135,25 +121,13 @@ static void send_changes(struct transport *t)
     const struct peer_proofs report = own_report(t);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct peer *p = &t->peers[i];
-        if (!p->live || !p->proof.is_supported || is_same_report(&report, &p->proof.sent))
+        if (!p->live || is_same_report(&report, &p->proof.sent))
             continue;
         uint64_t dropped = p->dropped_frames;
         transport_send(t, UINT32_C(1) << i,
                        &(struct peer_message){.kind = PEER_PROOFS, .proofs = report});
         if (p->dropped_frames == dropped)
             p->proof.sent = report;
-    }
-}
-
-static void follow_alive(const struct transport *t, struct peer *p, uint64_t elapsed_ns)
-{
-    uint32_t hears = seats_mask(t, &p->alive);
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        uint64_t *left_ns = &p->proof.hears_for_ns[i];
-        if (hears >> i & 1)
-            *left_ns = PEER_IDLE_NS;
-        else
-            *left_ns -= *left_ns < elapsed_ns ? *left_ns : elapsed_ns;
     }
 }
 
@@ -171,17 +145,8 @@ static void count_unproved(struct transport *t, uint64_t elapsed_ns)
     }
 }
 
-void sharing_on_connected(const struct transport *t, struct peer *p, uint32_t level)
-{
-    p->proof = (struct link_proof){.is_supported = t->config.runs_proofs && level >= LEVEL_TWELFTH};
-    follow_alive(t, p, 0);
-}
-
 void sharing_tend(struct transport *t, uint64_t elapsed_ns)
 {
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        if (t->peers[i].live && !t->peers[i].proof.is_supported)
-            follow_alive(t, &t->peers[i], elapsed_ns);
     send_changes(t);
     count_unproved(t, elapsed_ns);
 }

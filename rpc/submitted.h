@@ -6,7 +6,7 @@
  * with the command, so the core only ever sees complete values. If the author no longer has the
  * command, it drops the message. To the core that is a lost p2a, and the leader resends it in full.
  *
- * Used from feature level 5 on. Loop thread only. */
+ * Loop thread only. */
 #ifndef RPC_SUBMITTED_H
 #define RPC_SUBMITTED_H
 

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "rpc/tcp/round_trip.h"
@@ -200,7 +199,7 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
 static void on_frame_up(struct transport *t, struct connection *c, struct peer_message *m)
 {
     struct peer *p = &t->peers[c->index];
-    if (m->kind == PEER_PAXOS && t->level >= LEVEL_FIFTH)
+    if (m->kind == PEER_PAXOS)
         submitted_add(&p->submitted, &m->paxos, p->node_id);
     switch (m->kind) {
     case PEER_HELLO:
@@ -386,7 +385,7 @@ static void on_tick(uv_timer_t *timer)
     dialling_tend(t, now);
     if (!t->closing && pause < ALIVE_NS) /* else what came in the pause is yet to be read */
         relaying_tend(t, now);
-    if (!t->closing && !stalled) {
+    if (!t->closing && !stalled && t->config.runs_proofs) {
         probing_tend(t, now, pause);
         port_test_tend(t, pause);
         sharing_tend(t, pause);
@@ -450,7 +449,7 @@ static void send_to(struct transport *t, uint32_t to, uint32_t later, const stru
         if (!(to & UINT32_C(1) << i) || (!p->live && !is_relayed))
             continue;
         if (!o)
-            o = transport_encode(m, t->level);
+            o = transport_encode(m, transport_level(t));
         if (!o)
             return;
         o->sent_ns = sent_ns;
@@ -492,9 +491,7 @@ void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
 
 void transport_set_level(struct transport *t, uint32_t level)
 {
-    t->level = level;
-    for (struct connection *c = t->connections; c; c = c->next)
-        c->sends_parts = level >= LEVEL_SECOND;
+    t->cluster_level = level;
 }
 
 void transport_set_cluster(struct transport *t, uint64_t cluster_id)
@@ -534,6 +531,7 @@ void transport_view(const struct transport *t, uint32_t index, struct transport_
     if (!c)
         memcpy(view->last_error, p->last_error, sizeof view->last_error);
     view->failure = p->failure;
+    memcpy(view->outdated_program, p->outdated_program, sizeof view->outdated_program);
 }
 
 static int allocate(struct transport *t)

@@ -51,7 +51,8 @@ extern const char transport_outdated[];
 struct transport_callbacks {
     void *context;
     /* A peer said hello; @index is the seat of the member whose name it gave. Return NULL to
-     * accept, or the reason to refuse (sent and logged). */
+     * accept, or the reason to refuse (sent and logged). A program below LEVEL_FLOOR is refused
+     * without a call of this or of on_unknown. */
     const char *(*on_hello)(void *context, uint32_t index, const struct peer_hello *hello);
     /* A peer of this cluster said hello whose name is no member's here. Returns why it is refused:
      * whether it has retired, or is not known yet. NULL: the usual reason. */
@@ -134,8 +135,9 @@ bool transport_join_is_by_token(const struct join_request *r);
 void transport_answer_join(struct transport *t, struct join_request *r,
                            const struct peer_joined *answer);
 
-/* The cluster is of this level (base/level.h), 0 as long as it is not known: so are the messages
- * that are sent. What comes may be of any that this program knows. */
+/* The cluster is of this level (base/level.h), 0 as long as it is not known. The messages that are
+ * sent, and the programs that are let in, are of this level, and at least of LEVEL_FLOOR. What comes
+ * may be of any level that this program knows. */
 void transport_set_level(struct transport *t, uint32_t level);
 
 /* Replaces the cluster ID, for the following connections. */
@@ -188,6 +190,9 @@ struct transport_peer_view {
     const char *relayed_by; /* the member that passes on what goes to it; NULL: none */
     char last_error[160];   /* why it is not connected, as a person reads it */
     enum peer_failure failure;
+    /* The version in the member's last hello, if that was refused as too old; otherwise "". It
+     * remains after that daemon has stopped. */
+    char outdated_program[VERSION_TEXT_MAX + 1];
 };
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view);
 /* While members of another cluster keep connecting, returns the IP address of one, and otherwise

@@ -2,6 +2,7 @@
 #ifndef RPC_TRANSPORT_INTERNAL_H
 #define RPC_TRANSPORT_INTERNAL_H
 
+#include "base/level.h"
 #include "base/prng.h"
 #include "rpc/connection.h"
 #include "rpc/submitted.h"
@@ -15,12 +16,10 @@ enum { NOBODY = MEMBERS_MAX }; /* no seat */
 
 /* The proofs of a member's live connection. */
 struct link_proof {
-    bool is_supported; /* by the programs at both ends */
     bool has_large;    /* a large message has arrived recently */
     uint64_t age_ns;   /* of that message, or of the connection */
     uint64_t retry_ns; /* no probe begins before this time */
     struct peer_proofs report, sent;
-    uint64_t hears_for_ns[MEMBERS_MAX]; /* how much longer each entry of its `alive` counts */
 };
 
 /* The member in a seat. */
@@ -51,6 +50,7 @@ struct peer {
     bool announced;          /* that it is connected was logged */
     char last_error[sizeof((struct transport_peer_view){0}.last_error)];
     enum peer_failure failure;
+    char outdated_program[VERSION_TEXT_MAX + 1];
 };
 
 struct port_test {
@@ -65,8 +65,8 @@ struct transport {
     struct transport_config config; /* its members and `listen` are the current ones */
     uint64_t node_id;               /* own, as is the name: neither ever changes */
     char name[MEMBER_NAME_MAX + 1];
-    uint32_t self;  /* own seat; NOBODY: none */
-    uint32_t level; /* of the cluster */
+    uint32_t self; /* own seat; NOBODY: none */
+    uint32_t cluster_level;
     struct sockaddr_storage listen_address;
     struct decoder *decoder;
     struct connection_owner owner;
@@ -107,6 +107,12 @@ struct transport {
     void (*closed)(void *context);
     void *closed_context;
 };
+
+/* The feature level of the messages, which every connected program supports. */
+static inline uint32_t transport_level(const struct transport *t)
+{
+    return t->cluster_level > LEVEL_FLOOR ? t->cluster_level : LEVEL_FLOOR;
+}
 
 const char *transport_name_of(const struct transport *t, uint32_t index);
 /* Why member @index is not connected; logged once per reason. */
@@ -166,8 +172,6 @@ enum port_proof port_test_result(const struct transport *t);
 
 /* ---- sharing.c: the test results of all members ---- */
 
-/* @level: the feature level in the hello of @p. */
-void sharing_on_connected(const struct transport *t, struct peer *p, uint32_t level);
 void sharing_tend(struct transport *t, uint64_t elapsed_ns);
 
 /* ---- relaying.c: messages that go through a third member ---- */

@@ -124,13 +124,20 @@ static int encode_abridged(struct buffer *out)
     return codec_encode(&m, level_known(), out);
 }
 
-/* Each message at each feature level, and as often again at the current one. */
+enum { ROUNDS = 32, FIELDS_MIN = 2 };
+
+/* Each round has every message with one more field, until the message is whole. */
 static void seed_input(uint32_t index, struct buffer *out)
 {
     const uint32_t sample = index % MESSAGES;
-    const uint32_t level = MIN(LEVEL_FIRST + index / MESSAGES, level_known());
-    int rc = sample == WIRE_SAMPLES ? encode_abridged(out)
-                                    : codec_encode(&samples->messages[sample], level, out);
+    int rc;
+    if (sample == WIRE_SAMPLES) {
+        rc = encode_abridged(out);
+    } else {
+        struct frame *f = wire_frame_cut(&samples->messages[sample], FIELDS_MIN + index / MESSAGES);
+        rc = buffer_append(out, f->bytes, f->size);
+        frame_unref(f);
+    }
     ASSERT(rc == 0);
 }
 
@@ -144,8 +151,7 @@ static void state_minimums(void)
 int main(int argc, char **argv)
 {
     samples = wire_samples_new(4, 12, 99);
-    int rc =
-        fuzz_main(argc, argv, 2 * level_known() * MESSAGES, 1000000, seed_input, state_minimums);
+    int rc = fuzz_main(argc, argv, ROUNDS * MESSAGES, 1000000, seed_input, state_minimums);
     wire_samples_free(samples);
     return rc;
 }

@@ -1,5 +1,6 @@
 #include "tests/support/wire.h"
 
+#include <msgpack.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -387,7 +388,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     m[WIRE_ALIVE].alive.count = s->holder_count;
     for (uint32_t i = 0; i < s->holder_count; i++)
         m[WIRE_ALIVE].alive.hears[i] = any_u64(&r) | 1;
-    s->relayed = wire_frame_at(&s->messages[MESSAGE_P2A], LEVEL_FIRST);
+    s->relayed = wire_frame_at(&s->messages[MESSAGE_P2A], LEVEL_FLOOR);
     m[WIRE_RELAY].kind = PEER_RELAY;
     m[WIRE_RELAY].relay =
         (struct peer_relay){any_u64(&r) | 1, 0, s->relayed->size, s->relayed->bytes};
@@ -431,6 +432,30 @@ struct frame *wire_frame_at(const struct peer_message *m, uint32_t level)
     struct frame *f = wire_frame_of(b.bytes, b.size);
     buffer_deinit(&b);
     return f;
+}
+
+struct frame *wire_frame_cut(const struct peer_message *m, uint32_t field_count)
+{
+    struct frame *whole = wire_frame(m);
+    msgpack_unpacked unpacked;
+    msgpack_unpacked_init(&unpacked);
+    int rc = msgpack_unpack_next(&unpacked, (const char *)whole->bytes, whole->size, nullptr);
+    ASSERT(rc == MSGPACK_UNPACK_SUCCESS);
+    msgpack_object_array *fields = &unpacked.data.via.array.ptr[2].via.array;
+    if (fields->size > field_count)
+        fields->size = field_count;
+
+    msgpack_sbuffer packed;
+    msgpack_packer packer;
+    msgpack_sbuffer_init(&packed);
+    msgpack_packer_init(&packer, &packed, msgpack_sbuffer_write);
+    rc = msgpack_pack_object(&packer, unpacked.data);
+    ASSERT(rc == 0);
+    struct frame *cut = wire_frame_of(packed.data, packed.size);
+    msgpack_sbuffer_destroy(&packed);
+    msgpack_unpacked_destroy(&unpacked);
+    frame_unref(whole);
+    return cut;
 }
 
 /* ---- equality ---- */

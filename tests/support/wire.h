@@ -65,6 +65,8 @@ void wire_samples_free(struct wire_samples *s);
 /* @m as a frame, without its prefix; one reference. */
 struct frame *wire_frame(const struct peer_message *m); /* as of LEVEL_FINISHED */
 struct frame *wire_frame_at(const struct peer_message *m, uint32_t level);
+/* With at most the first @field_count fields, as a peer at a lower feature level sends it. */
+struct frame *wire_frame_cut(const struct peer_message *m, uint32_t field_count);
 struct frame *wire_frame_of(const void *bytes, size_t size);
 
 bool wire_equal(const struct peer_message *a, const struct peer_message *b);

@@ -142,41 +142,105 @@ Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
     frame_unref(f);
 }
 
-Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
+/* ---- short messages: a peer of 1.1.0 sends them until its cluster has reached the floor ---- */
+
+static int decode_cut(const struct peer_message *m, uint32_t field_count)
 {
-    struct peer_message m = {.kind = PEER_STATUS, .status = {.light_digest = {1, UINT64_MAX}}};
-    for (uint32_t i = 0; i < 2; i++) {
-        const bool has_fields = i == 0;
-        struct frame *f = wire_frame_at(&m, has_fields ? LEVEL_FOURTEENTH : LEVEL_FOURTEENTH - 1);
-        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
-        cr_expect_eq(decoded.status.light_digest[0], has_fields ? 1 : 0);
-        cr_expect_eq(decoded.status.light_digest[1], has_fields ? UINT64_MAX : 0);
-        frame_unref(f);
+    struct frame *f = wire_frame_cut(m, field_count);
+    int rc = codec_decode(decoder, f, &decoded);
+    frame_unref(f);
+    return rc;
+}
+
+Test(codec, a_message_can_end_anywhere_after_its_required_fields)
+{
+    static const struct {
+        int sample;
+        uint32_t required, all;
+    } cases[] = {
+        {MESSAGE_P1A, 2, 3},       {MESSAGE_P2A, 3, 5},
+        {MESSAGE_HEARTBEAT, 4, 13}, {MESSAGE_HEARTBEAT_ACK, 7, 13},
+        {MESSAGE_LEASE_ASK, 3, 4}, {MESSAGE_HELD, 2, 3},
+        {WIRE_HELLO, 9, 15},       {WIRE_REFUSE, 3, 8},
+        {WIRE_STATUS, 10, 15},     {WIRE_JOIN, 8, 10},
+        {WIRE_JOINED, 3, 5},       {WIRE_TRACE, 13, 14},
+        {WIRE_HOST, 3, 15},        {WIRE_PROGRESS, 6, 7},
+        {WIRE_PROOFS, 1, 2},
+    };
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        for (uint32_t count = 0; count <= cases[i].all; count++)
+            cr_expect_eq(decode_cut(&s->messages[cases[i].sample], count),
+                         count < cases[i].required ? -EBADMSG : 0, "case %zu with %u", i, count);
+    wire_samples_free(s);
+}
+
+/* @m has only zeroes in the fields from @field_count on, and @with has a value there. */
+static void expect_zero_if_missing(const struct peer_message *with, uint32_t field_count,
+                                   const struct peer_message *m)
+{
+    cr_assert_not(wire_equal(with, m));
+    cr_assert_eq(decode_cut(with, UINT32_MAX), 0);
+    cr_expect(wire_equal(with, &decoded));
+    cr_assert_eq(decode_cut(with, field_count), 0);
+    cr_expect(wire_equal(m, &decoded));
+}
+
+Test(codec, missing_fields_of_a_status_are_zero)
+{
+    struct peer_message m = {.kind = PEER_STATUS,
+                             .status = {.light_digest = {1, UINT64_MAX}, .is_relaxed = true}};
+    for (uint32_t count = 12; count <= 15; count++) {
+        cr_assert_eq(decode_cut(&m, count), 0);
+        cr_expect_eq(decoded.status.light_digest[0], count > 12 ? 1 : 0);
+        cr_expect_eq(decoded.status.light_digest[1], count > 13 ? UINT64_MAX : 0);
+        cr_expect_eq(decoded.status.is_relaxed, count > 14);
     }
 }
 
-Test(codec, a_status_reports_the_option_relaxed_only_from_its_feature_level_on)
-{
-    struct peer_message m = {.kind = PEER_STATUS, .status = {.is_relaxed = true}};
-    for (uint32_t level = LEVEL_LATE_CHANGES - 1; level <= LEVEL_LATE_CHANGES; level++) {
-        struct frame *f = wire_frame_at(&m, level);
-        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
-        cr_expect_eq(decoded.status.is_relaxed, level == LEVEL_LATE_CHANGES);
-        frame_unref(f);
-    }
-}
-
-Test(codec, joined_names_a_light_member_only_from_its_feature_level_on)
+Test(codec, joined_names_a_light_member_only_in_its_last_field)
 {
     for (uint32_t i = 0; i < 4; i++) {
         const bool has_field = i < 2;
         struct peer_message m = {.kind = PEER_JOINED, .joined = {.is_light = i % 2}};
-        struct frame *f = wire_frame_at(&m, has_field ? LEVEL_FOURTEENTH : LEVEL_FOURTEENTH - 1);
-        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
+        cr_assert_eq(decode_cut(&m, has_field ? 5 : 4), 0);
         cr_expect_eq(decoded.joined.is_light, has_field && m.joined.is_light, "case %u", i);
         cr_expect_not(decoded.joined.is_arbiter);
-        frame_unref(f);
     }
+}
+
+Test(codec, missing_fields_of_the_core_are_zero)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    struct peer_message m = s->messages[MESSAGE_P1A];
+    m.paxos.p1a.run_count = 0;
+    expect_zero_if_missing(&s->messages[MESSAGE_P1A], 2, &m);
+
+    m = s->messages[MESSAGE_P2A];
+    m.paxos.p2a.deciders = 6;
+    m.paxos.p2a.holder_count = 2;
+    m.paxos.p2a.holders = s->holders;
+    expect_zero_if_missing(&m, 3, &s->messages[MESSAGE_P2A]);
+
+    m = s->messages[MESSAGE_HEARTBEAT];
+    m.paxos.heartbeat.delay_ns = 7;
+    expect_zero_if_missing(&m, 4, &s->messages[MESSAGE_HEARTBEAT]);
+
+    m = s->messages[MESSAGE_HEARTBEAT];
+    m.paxos.heartbeat.lease_ns = 7;
+    expect_zero_if_missing(&m, 12, &s->messages[MESSAGE_HEARTBEAT]);
+
+    m = s->messages[MESSAGE_HEARTBEAT_ACK];
+    m.paxos.heartbeat_ack.has_faster_links = true;
+    expect_zero_if_missing(&m, 7, &s->messages[MESSAGE_HEARTBEAT_ACK]);
+
+    m = s->messages[MESSAGE_LEASE_ASK];
+    m.paxos.lease_ask.demand = 2;
+    for (uint32_t count = 3; count <= 4; count++) {
+        cr_assert_eq(decode_cut(&m, count), 0);
+        cr_expect_eq(decoded.paxos.lease_ask.demand, count > 3 ? 2 : 0);
+    }
+    wire_samples_free(s);
 }
 
 /* ---- the bytes ---- */
@@ -194,152 +258,43 @@ static void leave_lists_empty(struct wire_samples *s)
     s->messages[WIRE_KEYS].keys.count = 0;
 }
 
-/* Hosts of versions before read these bytes: another hash is another level. */
-Test(codec, every_message_has_the_bytes_it_always_had)
+/* The last release sends and reads these bytes: another hash is another level. */
+Test(codec, every_message_has_the_bytes_of_the_last_release)
 {
     static const uint64_t expected[WIRE_SAMPLES] = {
-        UINT64_C(0xbebc2f444f787267), UINT64_C(0x7af5e33cea90bdbd), UINT64_C(0xf204b0ca899fb7e9),
-        UINT64_C(0xd28db85e42b24c2d), UINT64_C(0xe3e3efa308f66a10), UINT64_C(0xc1c5e55452b5cbbc),
-        UINT64_C(0x8f56c54bb0a606a3), UINT64_C(0x0e5fc44fc5a54a49), UINT64_C(0xc170325705c69e5b),
+        UINT64_C(0xbebc2f444f787267), UINT64_C(0x7af5e33cea90bdbd), UINT64_C(0x711590021cdf77bd),
+        UINT64_C(0xd28db85e42b24c2d), UINT64_C(0x2b7176bde1d4f667), UINT64_C(0xc1c5e55452b5cbbc),
+        UINT64_C(0x8f56c54bb0a606a3), UINT64_C(0xf129837a77736b02), UINT64_C(0xe6e038da04bb327e),
         UINT64_C(0xd3ee5b54b2097e62), UINT64_C(0x11ee4aecb4747108), UINT64_C(0x1281477f3f31dc6d),
         UINT64_C(0x91515b9cafedad13), UINT64_C(0xa13eb163c4df49b6), UINT64_C(0xd9349dc259f10a0f),
-        UINT64_C(0x843fb6263d24941d), UINT64_C(0xec819083e0cfe5b9), UINT64_C(0xa03c7663f865e600),
-        UINT64_C(0xb1b2631dadab149b), /* held, which is sent only from LEVEL_FOURTH on */
-        UINT64_C(0x05602f8cd40f64e7), UINT64_C(0xe88ec31195234df1), UINT64_C(0x17ab9dfb34a91d78),
-        UINT64_C(0x5528691fe680d9ec), UINT64_C(0x3bf1bd15fc082281), UINT64_C(0xdd962aa71e9664a0),
-        UINT64_C(0x8ba420b6a67b5d42), UINT64_C(0x5f7a7068bb8de229), UINT64_C(0x41e9848d423a3c3b),
-        UINT64_C(0xf6bc8a83c7f491b9), UINT64_C(0x877b229d7b171baa), UINT64_C(0xeaca0228aef00243),
-        UINT64_C(0xed015295634e4f86), UINT64_C(0x0c7929c4a48687d0), UINT64_C(0x4a094a1b32c056e9),
-        UINT64_C(0xe67879d3ef8b6805), UINT64_C(0x73ac8cfec4b67b0d), UINT64_C(0x393106a23b7c3571),
-        UINT64_C(0xaf5a10bbc0f44926), UINT64_C(0xb08dd4d3c4b615c7), UINT64_C(0x6c520385887fb72c),
-        UINT64_C(0xf1e5ea138e5b75c4), UINT64_C(0x077c0a38cec0c8e8), UINT64_C(0xc160a3ef0b9c7eea),
-        UINT64_C(0xea9cefda98dea75e),
-        UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163),
-        UINT64_C(0x1595977f73199834), /* progress, which is sent only from LEVEL_TENTH on */
-        UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x2b5eacfb9dc36ff3), /* probe and proofs */
-        UINT64_C(0x93d64e564c12d62f), UINT64_C(0x69fe08c5bee288fa), /* chunk_get and chunk */
-        UINT64_C(0x13971fb0e92ed870), /* stubs_get */
+        UINT64_C(0x5d2b94148bfddf90), UINT64_C(0xec819083e0cfe5b9), UINT64_C(0xa03c7663f865e600),
+        UINT64_C(0x66249d47ea4e183c), UINT64_C(0xdd7b8d94f10a649d), UINT64_C(0xe991a0cdb5047b33),
+        UINT64_C(0x4215ff74ac9a04b7), UINT64_C(0x9c0da47167f1403b), UINT64_C(0xcaa1f77044e1e50e),
+        UINT64_C(0xdd962aa71e9664a0), UINT64_C(0x9357682d98307ba0), UINT64_C(0x1a55f48b9c553b09),
+        UINT64_C(0xc4a27b1e4bc177ff), UINT64_C(0x98ffba182732dce4), UINT64_C(0x877b229d7b171baa),
+        UINT64_C(0xeaca0228aef00243), UINT64_C(0xed015295634e4f86), UINT64_C(0x0c7929c4a48687d0),
+        UINT64_C(0x4a094a1b32c056e9), UINT64_C(0xe67879d3ef8b6805), UINT64_C(0x73ac8cfec4b67b0d),
+        UINT64_C(0x393106a23b7c3571), UINT64_C(0xaf5a10bbc0f44926), UINT64_C(0xc29e6635a3fc1595),
+        UINT64_C(0x64c1906459a52018), UINT64_C(0xf1e5ea138e5b75c4), UINT64_C(0x077c0a38cec0c8e8),
+        UINT64_C(0x4f96e6b82093c130), UINT64_C(0xea9cefda98dea75e), UINT64_C(0x6a01b9c08fbd12ec),
+        UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163), UINT64_C(0xe44c2a5c172c6621),
+        UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x3a0e7866181cb122), UINT64_C(0x93d64e564c12d62f),
+        UINT64_C(0x69fe08c5bee288fa), UINT64_C(0x13971fb0e92ed870),
     };
-    static const struct {
-        int sample;
-        uint64_t hash;
-    } of_second[] = {{MESSAGE_P1A, UINT64_C(0x711590021cdf77bd)},
-                     {WIRE_REFUSE, UINT64_C(0xa113ef3236399b1e)},
-                     {WIRE_REFUSE_LONG, UINT64_C(0x13b6b6291ee72e2d)}};
-    uint64_t hashes[LEVEL_FINISHED + 1][WIRE_SAMPLES] = {{0}};
+    uint64_t hashes[WIRE_SAMPLES] = {};
     for (uint32_t k = 0; k < 64; k++) {
         struct wire_samples *s = wire_samples_new(1 + k % 20, k * k * 20, k);
         if (k == 0)
             leave_lists_empty(s);
         for (int i = 0; i < WIRE_SAMPLES; i++) {
-            for (uint32_t level = LEVEL_FIRST; level <= LEVEL_FINISHED; level++) {
-                struct frame *f = wire_frame_at(&s->messages[i], level);
-                hashes[level][i] = XXH3_64bits_withSeed(f->bytes, f->size, hashes[level][i]);
-                frame_unref(f);
-            }
+            struct frame *f = wire_frame_at(&s->messages[i], LEVEL_FLOOR);
+            hashes[i] = XXH3_64bits_withSeed(f->bytes, f->size, hashes[i]);
+            frame_unref(f);
         }
         wire_samples_free(s);
     }
-    for (int i = 0; i < WIRE_SAMPLES; i++) {
-        uint64_t first = hashes[LEVEL_FIRST][i], second = hashes[LEVEL_SECOND][i], other = 0;
-        for (size_t k = 0; k < ARRAY_COUNT(of_second); k++)
-            other = of_second[k].sample == i ? of_second[k].hash : other;
-        cr_expect_eq(first, expected[i], "sample %d: 0x%016lx", i, first);
-        cr_expect_eq(second, other ? other : expected[i], "sample %d: 0x%016lx", i, second);
-        cr_expect_eq(hashes[LEVEL_THIRD][i], second, "sample %d", i);
-    }
-    cr_expect_eq(hashes[LEVEL_FOURTH][MESSAGE_HELD], expected[MESSAGE_HELD]);
-}
-
-/* [2, "p1a", [[1, 1], 5, [[[1, 1], first, last], ...]]] with @params parameters. */
-static void pack_p1a(struct buffer *b, uint32_t params, uint32_t run_count);
-
-Test(codec, a_p1a_of_the_first_level_has_no_runs)
-{
-    struct wire_samples *s = wire_samples_new(3, 1, 15);
-    struct peer_message m = s->messages[MESSAGE_P1A];
-    m.paxos.p1a.ballot = (struct ballot){1, 1};
-    m.paxos.p1a.slot_first = 5;
-    m.paxos.p1a.run_count = 0;
-    struct frame *f = wire_frame_at(&m, LEVEL_FIRST);
-    struct buffer old = {0};
-    pack_p1a(&old, 2, 0);
-    cr_assert_eq(f->size, old.size);
-    cr_expect_eq(memcmp(f->bytes, old.bytes, old.size), 0);
-    cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
-    cr_expect(wire_equal(&m, &decoded));
-    frame_unref(f);
-    buffer_deinit(&old);
-    wire_samples_free(s);
-}
-
-Test(codec, a_lease_request_states_no_demand_up_to_the_eleventh_level)
-{
-    struct wire_samples *s = wire_samples_new(3, 1, 15);
-    struct peer_message m = s->messages[MESSAGE_LEASE_ASK];
-    m.paxos.lease_ask.demand = 2;
-    for (uint32_t level = LEVEL_ELEVENTH + 1; level >= LEVEL_ELEVENTH; level--) {
-        struct frame *f = wire_frame_at(&m, level);
-        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
-        cr_expect_eq(decoded.paxos.lease_ask.demand, level > LEVEL_ELEVENTH ? 2 : 0);
-        frame_unref(f);
-    }
-    wire_samples_free(s);
-}
-
-Test(codec, decisions_are_delegated_from_the_ninth_level_on)
-{
-    struct wire_samples *s = wire_samples_new(3, 1, 15);
-    struct peer_message m = s->messages[MESSAGE_P2A];
-    m.paxos.p2a.deciders = 6;
-    m.paxos.p2a.holder_count = 2;
-    m.paxos.p2a.holders = s->holders;
-    struct frame *ninth = wire_frame_at(&m, LEVEL_NINTH);
-    struct frame *eighth = wire_frame_at(&m, LEVEL_EIGHTH);
-    cr_assert_eq(codec_decode(decoder, ninth, &decoded), 0);
-    cr_expect(wire_equal(&m, &decoded));
-    cr_assert_eq(codec_decode(decoder, eighth, &decoded), 0);
-    cr_expect(wire_equal(&s->messages[MESSAGE_P2A], &decoded));
-    frame_unref(ninth);
-    frame_unref(eighth);
-    wire_samples_free(s);
-}
-
-Test(codec, heartbeats_report_slow_links_from_the_fifth_level_on)
-{
-    struct wire_samples *s = wire_samples_new(3, 1, 15);
-    for (int kind = MESSAGE_HEARTBEAT; kind <= MESSAGE_HEARTBEAT_ACK; kind++) {
-        struct peer_message m = s->messages[kind];
-        if (kind == MESSAGE_HEARTBEAT)
-            m.paxos.heartbeat.delay_ns = 7;
-        else
-            m.paxos.heartbeat_ack.has_faster_links = true;
-        struct frame *fifth = wire_frame_at(&m, LEVEL_FIFTH);
-        struct frame *fourth = wire_frame_at(&m, LEVEL_FOURTH);
-        cr_assert_eq(codec_decode(decoder, fifth, &decoded), 0);
-        cr_expect(wire_equal(&m, &decoded));
-        cr_assert_eq(codec_decode(decoder, fourth, &decoded), 0);
-        cr_expect(wire_equal(&s->messages[kind], &decoded));
-        frame_unref(fifth);
-        frame_unref(fourth);
-    }
-    wire_samples_free(s);
-}
-
-Test(codec, heartbeats_state_the_lease_length_above_the_twelfth_level)
-{
-    struct wire_samples *s = wire_samples_new(3, 1, 15);
-    struct peer_message m = s->messages[MESSAGE_HEARTBEAT];
-    m.paxos.heartbeat.lease_ns = 7;
-    struct frame *with = wire_frame_at(&m, LEVEL_THIRTEENTH);
-    struct frame *without = wire_frame_at(&m, LEVEL_TWELFTH);
-    cr_assert_eq(codec_decode(decoder, with, &decoded), 0);
-    cr_expect(wire_equal(&m, &decoded));
-    cr_assert_eq(codec_decode(decoder, without, &decoded), 0);
-    cr_expect_eq(decoded.paxos.heartbeat.lease_ns, 0);
-    frame_unref(with);
-    frame_unref(without);
-    wire_samples_free(s);
+    for (int i = 0; i < WIRE_SAMPLES; i++)
+        cr_expect_eq(hashes[i], expected[i], "sample %d: 0x%016lx", i, hashes[i]);
 }
 
 Test(codec, encoding_appends_to_what_is_there)
@@ -765,7 +720,7 @@ Test(codec, reads_the_hello_of_a_later_version_that_says_more)
     pack_array(&b, 0);
     for (uint64_t i = 0; i < 3; i++)
         pack_u64(&b, i);
-    pack_u64(&b, LEVEL_SECOND + 1);
+    pack_u64(&b, LEVEL_BEGUN);
     pack_text(&b, "9.9");
     for (uint64_t i = 0; i < 4; i++)
         pack_u64(&b, i);
@@ -816,7 +771,7 @@ Test(codec, a_secret_has_its_length_and_no_other)
         pack_text(&b, "n1");
         pack_text(&b, "1.2.3.4:5");
         pack_u64(&b, 7);
-        pack_u64(&b, LEVEL_SECOND);
+        pack_u64(&b, LEVEL_FLOOR);
         pack_u64(&b, GIB);
         pack_nil(&b);
         cr_expect_eq(decode_buffer(&b), size == SECRET_SIZE ? 0 : -EBADMSG, "%u", size);

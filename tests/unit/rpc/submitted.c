@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "tests/support/net.h"
 
 enum { LEADER, AUTHOR, THIRD, SIZE = 4 * SUBMITTED_SIZE_MIN };
@@ -139,15 +138,6 @@ Test(submitted, a_command_that_references_do_not_keep_alive_is_not_kept)
     own.release = NULL;
     submit();
     cr_expect_eq(own.refs, 1);
-}
-
-Test(submitted, nothing_is_named_below_feature_level_5)
-{
-    for (uint32_t i = 0; i < 3; i++)
-        transport_set_level(net.nodes[i].transport, LEVEL_FOURTH);
-    submit();
-    propose(at_leader);
-    expect_copy(AUTHOR, &own);
 }
 
 Test(submitted, an_author_without_the_command_drops_the_p2a_and_gets_the_resend_in_full)

@@ -235,7 +235,7 @@ static uint32_t count_passed(uint32_t level)
     TURN_UNTIL(raw_accept(&r, &net, listener));
     struct peer_message hello = raw_hello(&net, 1), large = large_submit(), word = numbered(7);
     raw_send(&r, &hello);
-    r.reader.takes_parts = level >= LEVEL_SECOND;
+    r.reader.takes_parts = true;
     TURN_UNTIL(net.nodes[0].connected & 2);
     transport_set_level(net.nodes[0].transport, level);
     for (int i = 0; i < LARGE; i++) {
@@ -258,28 +258,26 @@ static uint32_t count_passed(uint32_t level)
     return before;
 }
 
-Test(transport, what_carries_no_data_waits_for_no_frame_in_parts_and_for_one_whole_one)
+Test(transport, what_carries_no_data_waits_for_no_large_frame_at_any_level)
 {
-    cr_expect_eq(count_passed(LEVEL_SECOND), 0);
+    cr_expect_eq(count_passed(LEVEL_FLOOR), 0);
     net_deinit(&net);
-    cr_expect_eq(count_passed(LEVEL_FIRST), 1);
+    cr_expect_eq(count_passed(0), 0);
 }
 
-Test(transport, a_p1a_has_runs_from_the_second_level_on)
+Test(transport, messages_have_all_fields_while_the_cluster_is_below_the_floor)
 {
     open_one(2, 1);
     struct wire_samples *s = wire_samples_new(3, 1, 3);
-    struct peer_message with = s->messages[MESSAGE_P1A], without = with;
-    without.paxos.p1a.run_count = 0;
+    const struct peer_message *with_runs = &s->messages[MESSAGE_P1A];
     struct peer_message hello = raw_hello(&net, 0);
     struct raw r;
     raw_begin(&r, &hello);
     cr_assert_str_eq(next_answer(&r), "hello");
-    for (uint32_t level = 0; level <= LEVEL_SECOND; level++) {
+    for (uint32_t level = 0; level <= LEVEL_FLOOR; level++) {
         transport_set_level(net.nodes[1].transport, level);
-        net_send(&net, 1, 1, &with);
-        const struct peer_message *got = next_message(&r);
-        cr_expect(wire_equal(got, level == LEVEL_SECOND ? &with : &without), "%u", level);
+        net_send(&net, 1, 1, with_runs);
+        cr_expect(wire_equal(next_message(&r), with_runs), "%u", level);
     }
     raw_close(&r);
     wire_samples_free(s);
@@ -589,12 +587,63 @@ Test(transport, a_host_of_an_older_program_is_refused_and_still_told_that_it_has
 {
     open_one(2, 1);
     struct peer_message m = raw_hello(&net, 0);
-    m.hello.level = 0;
+    transport_set_level(net.nodes[1].transport, m.hello.level + 1);
     check_refused(&m, transport_outdated);
     strcpy(m.hello.name, "n7");
     check_refused(&m, transport_outdated);
     net.nodes[1].unknown = transport_retired;
     check_refused(&m, transport_retired);
+}
+
+static struct peer_message hello_below_floor(uint32_t index)
+{
+    struct peer_message m = raw_hello(&net, index);
+    m.hello.level = LEVEL_FLOOR - 1;
+    strcpy(m.hello.program, "1.0.0");
+    return m;
+}
+
+Test(transport, a_program_below_the_floor_is_refused_and_stops_only_if_the_cluster_is_above_it)
+{
+    open_one(2, 1);
+    const struct peer_message old = hello_below_floor(0);
+    for (uint32_t level = 0; level <= LEVEL_FLOOR; level++) {
+        struct raw r;
+        transport_set_level(net.nodes[1].transport, level);
+        raw_begin(&r, &old);
+        const struct peer_message *answer = next_message(&r);
+        cr_assert_eq(answer->kind, PEER_REFUSE, "%u", level);
+        cr_expect(strstr(answer->refuse.reason, "too old"));
+        cr_expect_eq(answer->refuse.outdated, level == LEVEL_FLOOR, "%u", level);
+        raw_close(&r);
+    }
+    cr_expect_eq(net.nodes[1].hellos, 0, "the node never hears of it");
+}
+
+Test(transport, a_dialled_program_below_the_floor_is_refused_and_named_until_its_upgrade)
+{
+    net_init(&net, 2);
+    int listener = raw_listen(net.addresses[1]);
+    net_open(&net, 0);
+    transport_set_level(net.nodes[0].transport, LEVEL_FLOOR - 1);
+    struct raw r;
+    TURN_UNTIL(raw_accept(&r, &net, listener));
+    const struct peer_message old = hello_below_floor(1);
+    raw_send(&r, &old);
+    cr_assert_str_eq(next_answer(&r), "hello");
+    TURN_UNTIL(net.nodes[0].ups > 0 || net_view(&net, 0, 1).failure == PEER_REFUSED);
+    cr_assert_eq(net.nodes[0].ups, 0);
+    cr_expect(strstr(next_answer(&r), "too old"));
+    raw_close(&r);
+    close(listener);
+
+    TURN_UNTIL(net_view(&net, 0, 1).failure != PEER_REFUSED);
+    struct transport_peer_view view = net_view(&net, 0, 1);
+    cr_expect_str_eq(view.outdated_program, "1.0.0");
+    net_open(&net, 1);
+    TURN_UNTIL(all_up());
+    view = net_view(&net, 0, 1);
+    cr_expect_str_empty(view.outdated_program);
 }
 
 Test(transport, a_stranger_cannot_say_that_one_has_retired)
@@ -928,6 +977,21 @@ Test(transport, a_joiner_that_gets_no_answer_is_let_go)
     struct peer_joined answer = {0};
     transport_answer_join(net.nodes[1].transport, net.nodes[1].joins[0], &answer);
     raw_close(&r);
+}
+
+Test(transport, a_joiner_below_the_floor_is_refused_at_any_level)
+{
+    open_one(2, 1);
+    struct peer_message old = joining();
+    old.join.level = LEVEL_FLOOR - 1;
+    for (uint32_t level = 0; level <= LEVEL_FLOOR; level++) {
+        struct raw r;
+        transport_set_level(net.nodes[1].transport, level);
+        raw_begin(&r, &old);
+        cr_assert_str_eq(joined_answer(&r), transport_outdated);
+        raw_close(&r);
+    }
+    cr_expect_eq(net.nodes[1].join_count, 0);
 }
 
 Test(transport, a_joiner_that_makes_no_sense_is_told_so)
