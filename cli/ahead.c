@@ -18,11 +18,12 @@ static const char usage[] =
     "usage: paxfs ahead [--state DIR|MNT] [--json]               show the write-behind setting\n"
     "       paxfs ahead on|off [--state DIR|MNT] [--json]        change it for all hosts\n"
     "       paxfs ahead acknowledge [--state DIR|MNT] [--json]   clear the reported losses\n"
-    "on: enable write-behind. In a directory or file that only one host uses, a call returns once a\n"
+    "on: enable write-behind. In a directory or file that only one host uses, a call returns once "
+    "a\n"
     "majority of the voters has the change in memory. The change is never lost while only a\n"
     "minority of the voters crashes, loses power, hangs or is cut off. After fsync it also\n"
-    "survives a power cut of all hosts. Write-behind needs feature level 4. With the mount options\n"
-    "relaxed and buffered, some writes return earlier, and can be lost with their host.\n"
+    "survives a power cut of all hosts. With the mount options relaxed and buffered, some writes\n"
+    "return earlier, and can be lost with their host.\n"
     "off: every change is on the disks of a majority before its call returns, which is slower.\n"
     "The mount option sync has the same effect for one host.\n"
     "acknowledge: if simultaneous faults have lost changes, every host reports changes_lost until\n"
@@ -59,10 +60,10 @@ static void mention_relaxed(const char *state_dir)
     char why_not[32];
     admin_get_text(ahead, "why_not", why_not, sizeof why_not, "");
     bool has_effect = admin_get_bool(admin_get(&status.result, "mount"), "relaxed", false) &&
-                      admin_get_bool(ahead, "on", false) && why_not[0] == '\0' &&
-                      !asking_has_reason(&status.result, "relaxed_inactive");
+                      admin_get_bool(ahead, "on", false) && why_not[0] == '\0';
     if (has_effect || admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
-        puts("But with the option relaxed, a crash of this host can lose its last unsynced writes.");
+        puts(
+            "But with the option relaxed, a crash of this host can lose its last unsynced writes.");
     admin_response_deinit(&status);
 }
 

@@ -101,9 +101,9 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
         complain("config: this host is an arbiter, and does not have all of the cluster's "
                  "settings; run the command on a host that stores the files");
     else if (!knows_all)
-        complain("config: the daemon of %s has not joined its cluster yet, or is too old to report "
-                 "the cluster's settings; see %s, or run %s",
-                 state_dir, COMMAND("status"), COMMAND("restart"));
+        complain("config: the daemon of %s has not joined its cluster yet, so it does not know the "
+                 "cluster's settings; see %s",
+                 state_dir, COMMAND("status"));
     else if (!report_is_participating(&status.result))
         complain("warning: this host is not working, so the cluster's settings may be out of date; "
                  "see %s",

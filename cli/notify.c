@@ -22,8 +22,8 @@ static const char usage[] =
     "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
     "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
     "MODIFY, ATTRIB, MOVED_FROM, MOVED_TO and DELETE_SELF. A removal raises MOVED_FROM. A rename\n"
-    "raises MOVED_FROM and, for the new name, CREATE and MOVED_TO. DELETE is not raised. From\n"
-    "feature level 15, CLOSE_WRITE follows once a written or renamed file has no writer.\n"
+    "raises MOVED_FROM and, for the new name, CREATE and MOVED_TO. DELETE is not raised.\n"
+    "CLOSE_WRITE follows once a written or renamed file has no writer.\n"
     "The daemon must run as root. It may be restarted, without unmounting, to obtain the\n"
     "necessary capabilities.\n"
     "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"
@@ -36,7 +36,6 @@ static const struct {
     {"starting", .text = "the replaying process is starting"},
     {"unmounted", .text = "the filesystem is not mounted; events start with the next mount"},
     {"restart", .text = "the daemon lacks the necessary capabilities; run ", .command = "restart"},
-    {"level", .text = "the cluster is below feature level 6; see ", .command = "upgrade finish"},
     {"user", .text = "the daemon does not run as root; use paxfs watch instead"},
     {"read_only", .text =
                       "the mount is read-only; mount it read-write, and give programs a read-only "
@@ -85,17 +84,15 @@ static int ask(const char *state_dir, const char *set, struct admin_response *re
     return rc;
 }
 
-/* A daemon that has just restarted may not know the feature level yet. */
 static bool is_settled(const msgpack_object *state)
 {
-    return !has_reason(state, "starting") && !has_reason(state, "level") &&
+    return !has_reason(state, "starting") &&
            !(has_reason(state, "off") && admin_get_u64(state, "pid", 0) != 0);
 }
 
 /* Changes the setting, and waits until it has taken effect. */
 static int change(const char *state_dir, const char *set, struct admin_response *response)
 {
-    asking_catch_up(state_dir); /* for the feature level */
     int rc = ask(state_dir, set, response);
     if (rc == 0 && has_reason(&response->result, "restart")) {
         admin_response_deinit(response);

@@ -216,11 +216,9 @@ static bool get_access(const msgpack_object *status, char value[SETTING_VALUE_SI
     return value[0] && has_store(status);
 }
 
-/* A daemon that does not report the setting admits all users. */
 static bool get_stale_access(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
 {
-    admin_get_text(admin_get(status, "membership"), "stale_access", value, SETTING_VALUE_SIZE,
-                   "all");
+    admin_get_text(admin_get(status, "membership"), "stale_access", value, SETTING_VALUE_SIZE, "");
     return is_member(status);
 }
 

@@ -3,7 +3,6 @@
 #include <errno.h>
 
 #include "base/cursor.h"
-#include "base/level.h"
 #include "fs/touched.h"
 #include "node/host/room.h"
 #include "node/node.h"
@@ -65,14 +64,13 @@ static bool may_defer_name(const struct host *h, struct store_reader *reader,
     return is_small(&attr) && (is_own || !inode_refs_holds(h->mount.inodes, attr.ino));
 }
 
-/* A host of an earlier release expects all hosts to release a removed file within a second. */
 static bool may_defer(void *node, const struct fs_command *removal, bool is_own)
 {
     const struct host *h = &((struct node *)node)->host;
     const struct touched touched = touched_by(removal);
     struct store_reader *reader;
     bool may_wait;
-    if (store_level(h->store) < LEVEL_FILE_CLAIMS || store_look(h->store, &reader) < 0)
+    if (store_look(h->store, &reader) < 0)
         return false;
     if (removal->op == FS_FORGET)
         may_wait = are_small_orphans(reader, removal);

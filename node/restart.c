@@ -14,11 +14,10 @@
 #include "node/host/succession.h"
 
 /* Each time counts from the beginning of its phase. */
-#define PAUSING_YIELD_NS_MAX  (NS_PER_S / 2)
-#define PAUSING_DRAIN_NS_MAX  (2500 * NS_PER_MS) /* without a majority, calls never finish */
-#define PAUSING_SIGNAL_NS_MAX (7500 * NS_PER_MS)
-#define DEPARTING_NS_MIN      (15 * NS_PER_MS) /* for a handover to this host that is on its way */
-#define DEPARTING_NS_MAX      (NS_PER_S / 2)
+#define PAUSING_YIELD_NS_MAX (NS_PER_S / 2)
+#define PAUSING_DRAIN_NS_MAX (2500 * NS_PER_MS) /* without a majority, calls never finish */
+#define DEPARTING_NS_MIN     (15 * NS_PER_MS)   /* for a handover to this host that is on its way */
+#define DEPARTING_NS_MAX     (NS_PER_S / 2)
 
 #define SYNCING_S_MAX 2
 
@@ -45,7 +44,6 @@ void restart_on_signal(struct restart *s)
     if (s->request)
         admin_reply_error(s->request, "restart: the service is already being restarted");
     s->request = NULL;
-    s->awaits_signal = false;
     s->can_refuse = false;
     if (s->phase == RESTART_NONE)
         begin(s);
@@ -57,7 +55,7 @@ void restart_on_adoption(struct restart *s)
     s->can_refuse = true;
 }
 
-void restart_on_request(void *restart, struct admin_request *r, const msgpack_object *params)
+void restart_on_request(void *restart, struct admin_request *r, const msgpack_object *)
 {
     struct restart *s = restart;
     if (s->phase != RESTART_NONE || s->host->stop_phase != STOP_NOT) {
@@ -72,9 +70,6 @@ void restart_on_request(void *restart, struct admin_request *r, const msgpack_ob
         return;
     }
     s->request = r;
-    s->awaits_signal = admin_get_bool(params, "awaits_signal", false);
-    if (s->awaits_signal) /* the unit of an older version is installed */
-        holding_deposit();
     begin(s);
 }
 
@@ -95,7 +90,6 @@ static void cancel(struct restart *s)
     if (s->host->mount.frontend)
         frontend_pause(s->host->mount.frontend, false);
     s->phase = RESTART_NONE;
-    s->awaits_signal = false;
 }
 
 static void reply(struct restart *s, const char *error)
@@ -150,15 +144,6 @@ static void refuse(struct restart *s)
     holding_notify("READY=1\nSTATUS=paxfsd was not restarted: " WOULD_END_MOUNT);
 }
 
-static void await_signal(struct restart *s, uint64_t passed_ns)
-{
-    reply(s, NULL);
-    if (passed_ns > PAUSING_SIGNAL_NS_MAX) {
-        log_event(LOG_WARN, "event=not_restarted why=\"the restart signal did not arrive\"");
-        cancel(s);
-    }
-}
-
 static void depart(struct restart *s)
 {
     enter(s, RESTART_DEPARTING, clock_now_ns());
@@ -184,10 +169,7 @@ static void tick_pausing(struct restart *s, uint64_t passed_ns)
     }
     if (cancel_if_holder_is_gone(s))
         return;
-    if (s->awaits_signal)
-        await_signal(s, passed_ns);
-    else
-        depart(s);
+    depart(s);
 }
 
 static void tick_departing(struct restart *s, uint64_t passed_ns)

@@ -12,8 +12,7 @@ enum restart_phase {
     RESTART_NONE,
     /* A leader keeps serving until a successor can be elected (host/succession.h). */
     RESTART_DEFERRED,
-    /* Finish the requests in progress, leave new ones to the next daemon, and yield the claims.
-     * For the paxfs command of 0.3.0 and older, also wait for the service manager's signal. */
+    /* Finish the requests in progress, leave new ones to the next daemon, and yield the claims. */
     RESTART_PAUSING,
     /* Give up the read lease and the leadership, for the rest of this process. */
     RESTART_DEPARTING,
@@ -23,9 +22,8 @@ struct restart {
     struct host *host;
     struct admin_request *request; /* NULL: no request is pending */
     enum restart_phase phase;
-    uint64_t since_ns;  /* when the phase began */
-    bool awaits_signal; /* false: the holder starts the next daemon without a signal */
-    bool can_refuse;    /* if it would end the mount; a request always can be refused */
+    uint64_t since_ns; /* when the phase began */
+    bool can_refuse;   /* if it would end the mount; a request always can be refused */
 };
 
 /* Starts a restart as part of a restart of the service. It cannot be refused. */

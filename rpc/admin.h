@@ -7,7 +7,7 @@
  *
  * Methods: status {} · stats {} (node/report/stats.h) · verify {} · stop {} · transfer {}
  * mount {dir, read_only, keeps_atimes, timeo_ns, fallback_ns, cache_none, buffered, relaxed,
- *     parallel} + fd -> {fallback_ns, cache_none, buffered, relaxed, relaxed_inactive, parallel}
+ *     parallel} + fd -> {fallback_ns, cache_none, buffered, relaxed, parallel}
  * backup {} + fd, a pipe's end to write to -> {slot, bytes, behind}: answered once all is written
  * catch_up {} -> {is_current}: answered once this host has all that was acknowledged, or in 2 s
  * examine {} -> {members}: clocks, accounts and ways back, for `paxfs doctor`
@@ -88,7 +88,6 @@ struct admin_response {
     char error[ADMIN_ERROR_SIZE]; /* "" when it went well */
     enum admin_code code;
     int cause;        /* the errno of a refused snapshot command or of ADMIN_NO_REPLY, or 0 */
-    bool is_old;      /* the error is from version 0.14.1 or older, so its commands lack --state */
     bool is_repeated; /* an earlier attempt of admin_ask() may have taken effect */
     msgpack_object result;
 };
@@ -103,8 +102,6 @@ enum admin_flags {
  * and nothing to free. The other arguments are those of admin_call(). */
 int admin_ask(const char *state_dir, const char *method, const struct buffer *params, int fd,
               unsigned flags, struct admin_response *response);
-/* Returns true if the request failed because no daemon runs, or because it starts or stops. */
-bool admin_was_interrupted(const struct admin_response *response);
 
 /* One exchange, for probes that must soon give up on a daemon that hangs.
  * @params: packed msgpack map or NULL; @fd: -1 or one to send along.

@@ -64,30 +64,16 @@ static void release_frame(void *frame)
     frame_unref(frame);
 }
 
-/* Daemons up to 0.14.1 send no code. Their texts can no longer change. */
-static enum admin_code code_of_release(const char *error)
-{
-    static const char *const phrases[] = {[ADMIN_UNKNOWN] = "unknown method",
-                                          [ADMIN_UNSUPPORTED] = "feature level",
-                                          [ADMIN_LIMIT] = "has the maximum",
-                                          [ADMIN_UNDECIDED] = "may still take effect"};
-    for (size_t code = 0; code < ARRAY_COUNT(phrases); code++)
-        if (phrases[code] && strstr(error, phrases[code]))
-            return (enum admin_code)code;
-    return ADMIN_REFUSED;
-}
-
-/* The snapshot requests fail with the result {error: errno}, which released clients require. */
+/* The snapshot requests fail with the result {error: errno}, which the last release requires. */
 static void read_errno(struct admin_response *response)
 {
     int error = (int)admin_get_u64(&response->result, "error", 0);
     if (error == 0)
         return;
     response->cause = error;
-    response->code = error == ESHUTDOWN         ? ADMIN_STOPPING
-                     : error == EPROTONOSUPPORT ? ADMIN_UNSUPPORTED
-                     : error == ETIMEDOUT       ? ADMIN_UNDECIDED
-                                                : ADMIN_REFUSED;
+    response->code = error == ESHUTDOWN   ? ADMIN_STOPPING
+                     : error == ETIMEDOUT ? ADMIN_UNDECIDED
+                                          : ADMIN_REFUSED;
     snprintf(response->error, sizeof response->error, "%s", strerror(error));
 }
 
@@ -107,9 +93,7 @@ static int read_response(const msgpack_object *root, struct admin_response *resp
         memcpy(response->error, at[2].via.str.ptr, size);
         if (size == 0)
             strcpy(response->error, "the daemon reported a failure without a reason");
-        response->is_old = !admin_get(&at[3], "code");
-        response->code =
-            (enum admin_code)admin_get_u64(&at[3], "code", code_of_release(response->error));
+        response->code = (enum admin_code)admin_get_u64(&at[3], "code", ADMIN_REFUSED);
     } else if (at[2].type != MSGPACK_OBJECT_NIL) {
         return -EBADMSG;
     }
@@ -180,7 +164,8 @@ static bool is_missing(const struct admin_response *r)
     return r->code == ADMIN_NO_REPLY && (r->cause == ENOENT || r->cause == ECONNREFUSED);
 }
 
-bool admin_was_interrupted(const struct admin_response *r)
+/* Returns true if the request failed because no daemon runs, or because it starts or stops. */
+static bool was_interrupted(const struct admin_response *r)
 {
     return r->code == ADMIN_STOPPING || is_missing(r) ||
            (r->code == ADMIN_NO_REPLY && (r->cause == ECONNRESET || r->cause == EPIPE));
@@ -215,7 +200,7 @@ int admin_ask(const char *state_dir, const char *method, const struct buffer *pa
             return 0;
         if (until_ns == 0)
             until_ns = clock_now_ns() + RESTART_MS * NS_PER_MS;
-        if (!(flags & ADMIN_REPEAT) || !admin_was_interrupted(response) ||
+        if (!(flags & ADMIN_REPEAT) || !was_interrupted(response) ||
             !(has_seen_daemon || (flags & ADMIN_EXPECT_DAEMON)) || clock_now_ns() >= until_ns)
             return -1;
     }

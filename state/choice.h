@@ -1,7 +1,6 @@
 /* state/choice.h: the durability mode chosen for a new cluster. The file `durable` in the
  * state directory holds the choice until the cluster has committed it (node/writebehind/permit.h).
- * The file is absent if the host joined an existing cluster, or if the directory is older than this
- * option. */
+ * The file is absent if the host joined an existing cluster. */
 #ifndef STATE_CHOICE_H
 #define STATE_CHOICE_H
 

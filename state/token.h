@@ -4,8 +4,7 @@
  *   paxfs-join-1:<cluster id, 16 hex>:<secret, 32 hex>:<name>:check-<8 hex>,<address>,<address>,...
  *
  * The digits after `check-` are a checksum of all the rest: they tell a word that was cut or
- * mistyped. Version 0.1.0 takes them for one more address, at which nobody answers; its own words
- * have none, and are taken as they are.
+ * mistyped. A token without that part is accepted as it is (migrate/README.md).
  *
  * The secret is the invitation's (consensus/state/membership.h): whoever has it can join once. It also is
  * what the new host and the cluster prove to each other before the cluster's key is handed over. Of

@@ -1,8 +1,8 @@
 /* volumes/bins.c: finds the bins, the directories in .trash that each hold one removed volume.
  *
  * A bin is created as NAME@RANDOM, and its mtime is the time of the removal. Once filled, it is
- * labeled NAME@ID.NANOSECONDS, so that a listing suffices to select and order the bins. Versions up
- * to 0.12.0 ignore labels, and their bins have none. */
+ * labeled NAME@ID.NANOSECONDS, so that a listing suffices to select and order the bins. A bin can
+ * lack its label (migrate/README.md). */
 #include "volumes/volume_internal.h"
 
 #include <errno.h>

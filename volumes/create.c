@@ -110,14 +110,9 @@ static int choose_options(struct volume_job *j, const struct volume_entry *sourc
 static int fill(struct volume_job *j, const struct volume_entry *source, struct volume_entry *e)
 {
     struct volume_options *o = &e->info.options;
-    struct ownership owner;
     /* The quota comes first, because counting existing files pauses write-behind on all hosts. */
     if (choose_options(j, source, o) < 0 || room_add_quota(j, e->data_ino, o->size_bytes) < 0)
         return -1;
-    /* The query fails if the cluster's feature level is too low. */
-    int rc = o->is_exclusive ? ownership_query(j->host.state_dir, e->data_ino, &owner) : 0;
-    if (rc < 0)
-        return requests_check_ownership(j, rc, &owner);
     if (source && create_copy(j, source, e) < 0)
         return -1;
     if (fchown(e->data, o->uid, o->gid) < 0 || fchmod(e->data, o->mode) < 0)

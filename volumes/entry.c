@@ -316,8 +316,6 @@ int entry_describe(struct volume_job *j, struct volume_entry *e)
     info->space.used_inodes = quota.used_inodes;
     TEXT_COPY(info->writer, quota.owner);
     info->barred = quota.barred;
-    info->is_unprotected =
-        volume_access_of(&info->options) == VOLUME_ACCESS_GUARDED && !quota.can_bar;
     int rc = users_open(j, e, 0, &users);
     users_summarize(&users, info);
     users_close(&users);

@@ -124,7 +124,7 @@ static enum progress bar_silent(struct volume_job *j, uint64_t ino,
 int guard_admit(struct volume_job *j, const struct volume_entry *e, struct volume_users *users,
                 const struct volume_quota *quota, unsigned flags)
 {
-    if (flags & VOLUME_READ_ONLY || !quota->can_bar)
+    if (flags & VOLUME_READ_ONLY)
         return 0;
     if (volume_hosts_contain(&quota->barred, j->host.name) && has_local_writer(users))
         return job_fail(j, VOLUME_IN_USE,

@@ -159,7 +159,7 @@ enum volume_code volume_options_set(struct volume_options *options, const char *
                             ESCAPED(key));
 }
 
-/* The settings of versions before 0.13.0 have no key `shared`. */
+/* The settings of an old volume have no key `shared` (migrate/README.md). */
 enum volume_access volume_access_of(const struct volume_options *options)
 {
     if (options->is_exclusive)

@@ -38,9 +38,6 @@ static int read_reply(const msgpack_object *reply, struct ownership *o)
         {"missing", -ENOENT, "it has no quota of its own; create one with paxfs quota set"},
         {"fenced", -EIO,
          FORMATTED("this host is fenced or has been removed; see %s", COMMAND("status"))},
-        {"unsupported", -EOPNOTSUPP,
-         FORMATTED("exclusive use needs feature level 8; upgrade all hosts, then run %s",
-                   COMMAND("upgrade finish"))},
     };
     char result[16];
     o->is_exclusive = admin_get_bool(reply, "exclusive", false);

@@ -4,10 +4,9 @@
  * @ino is a directory with a quota of its own. Each call needs a quorum, and gives up after about
  * 10 s without one. It returns 0, or a negative errno with a cause and a remedy in `error`:
  *
- *   -EBUSY       a different host owns the quota and is alive
- *   -ENOENT      the directory does not exist, or has no quota of its own
- *   -EOPNOTSUPP  the cluster's feature level is too low
- *   -EIO         any other failure, such as no daemon or no quorum; the call can be repeated */
+ *   -EBUSY   a different host owns the quota and is alive
+ *   -ENOENT  the directory does not exist, or has no quota of its own
+ *   -EIO     any other failure, such as no daemon or no quorum; the call can be repeated */
 #ifndef VOLUMES_OWNERSHIP_H
 #define VOLUMES_OWNERSHIP_H
 

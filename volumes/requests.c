@@ -86,7 +86,6 @@ int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *
         admin_get_text(list->ptr, "owner", quota->owner, sizeof quota->owner, "");
         read_hosts(admin_get_array(list->ptr, "barred"), &quota->barred);
     }
-    quota->can_bar = admin_get(&response.result, "epoch") != NULL;
     quota->epoch = admin_get_u64(&response.result, "epoch", 0);
     admin_response_deinit(&response);
     return 0;
@@ -121,7 +120,7 @@ int requests_check_ownership(struct volume_job *j, int rc, const struct ownershi
         return 0;
     if (rc == -EBUSY || rc == -ESTALE)
         return job_fail(j, VOLUME_IN_USE, "%s", o->error);
-    return job_fail(j, rc == -EOPNOTSUPP ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE, "%s", o->error);
+    return job_fail(j, VOLUME_UNAVAILABLE, "%s", o->error);
 }
 
 static void fetch_members(struct volume_job *j)

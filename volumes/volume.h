@@ -159,7 +159,6 @@ struct volume_info {
     bool is_restoring;                /* a restore is running, or was interrupted */
     char writer[MEMBER_NAME_MAX + 1]; /* the only host that can change it, or "" */
     struct volume_hosts barred;       /* the hosts whose changes are refused */
-    bool is_unprotected;              /* guarded, but the feature level has no bars */
     uint32_t user_count, host_count;
     char hosts[MEMBERS_MAX][MEMBER_NAME_MAX + 1]; /* of the users, sorted */
     /* Only in lists: the damage and its remedy, or "". If it is set, the settings and the usage

@@ -129,8 +129,7 @@ struct volume_quota {
     uint64_t limit_bytes, used_bytes, used_inodes;
     char owner[MEMBER_NAME_MAX + 1];
     struct volume_hosts barred;
-    bool can_bar;   /* the feature level has bars */
-    uint64_t epoch; /* with `can_bar`, that of this host's session */
+    uint64_t epoch; /* of this host's session */
 };
 
 /* Frees @params, which may be NULL. After a success, the caller deinitializes @response. */

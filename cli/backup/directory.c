@@ -120,7 +120,7 @@ static int read_settings(struct backup_dir *d)
     }
     escape_undo(d->state_dir);
     snprintf(d->work_dir, sizeof d->work_dir, "unfinished-%s", d->id);
-    const char *hours = note_next(&rest, "overdue-after="); /* version 0.9.0 ignores this line */
+    const char *hours = note_next(&rest, "overdue-after=");
     struct backup_settings stored = {NULL, keep, full_every,
                                      hours ? hours : BACKUP_OVERDUE_DEFAULT};
     rc = backup_dir_change(d, &stored);

@@ -40,8 +40,7 @@ struct backup_dir {
     char state_dir[PATH_MAX];
     struct retention retention;
     uint64_t full_every;
-    bool has_overdue; /* false: version 0.9.0 wrote the settings, and `overdue_hours` is the default
-                       */
+    bool has_overdue;       /* false: the settings lack `overdue-after`, so the default applies */
     uint64_t overdue_hours; /* 0: never */
 };
 

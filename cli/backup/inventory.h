@@ -1,9 +1,9 @@
 /* cli/backup/inventory.h: the names of the backups that a directory should have.
  *
  * The remaining files do not show that the end of a chain, or a whole chain, has disappeared. The
- * inventory does. It may be outdated, because it is written after each change, and version 0.9.0
- * does not write it. That is harmless: an unlisted backup is recognized by its header, and a listed
- * one that was pruned has expired.
+ * inventory does. It may be outdated, because it is written after each change, and an old directory
+ * may lack it (migrate/README.md). That is harmless: an unlisted backup is recognized by its
+ * header, and a listed one that was pruned has expired.
  *
  * Functions return 0 or -errno, and print nothing. */
 #ifndef CLI_BACKUP_INVENTORY_H

@@ -105,7 +105,7 @@ void retention_select(const struct retention *r, struct backup_entry *all, size_
         e->is_kept = false;
         e->is_restorable =
             !e->is_damaged && !e->is_missing && (e->index == 0 || continues(e, previous));
-        if (!e->is_missing) /* version 0.9.0 reuses the numbers of missing files */
+        if (!e->is_missing) /* in an old directory, another file may have its number */
             previous = e;
     }
     for (enum retention_rule rule = RETENTION_LAST; rule < RETENTION_RULES; rule++) {

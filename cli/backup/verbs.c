@@ -243,7 +243,7 @@ static int record(int argc, char **argv)
         {"help", 'h', .print = usage},
     };
     const char *name = read_operand(argc, argv, options);
-    if (locate_state_dir(state, state_dir) < 0 || snapshot_client_backed_up(state_dir, name) != 0)
+    if (locate_state_dir(state, state_dir) < 0 || snapshot_client_backed_up(state_dir, name) < 0)
         return EXIT_FAILED;
     printf("recorded a good backup of snapshot %s\n", name);
     return EXIT_FINE;

@@ -336,15 +336,6 @@ static int invite_others(void)
     return rc;
 }
 
-/* The daemon's own raise comes a moment later, or after a minute if there is a file by then. A
- * failure therefore does no harm. */
-static void raise_level(void)
-{
-    struct admin_response response;
-    if (admin_ask(HOST_STATE_DIR, "upgrade_finish", NULL, -1, 0, &response) == 0)
-        admin_response_deinit(&response);
-}
-
 static void suggest_snapshots(const char *state, bool is_new)
 {
     struct admin_response status;
@@ -368,8 +359,6 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
         rc = invite_others();
     if (rc < 0)
         return rc;
-    if (is_new && !a->cluster)
-        raise_level();
     if (c->local[0] && !a->cluster)
         printf("\non a host that is also behind address translation, add: --advertise ADDR\n");
     printf("\nnext, on every host, including this one:\n\n"

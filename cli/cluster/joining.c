@@ -59,7 +59,7 @@ static int ask_everyone(const struct token *token, const struct config *c,
             snprintf(reason, REASON_SIZE, "%s: %s", address, strerror(-rc));
         is_refused |= rc == 0;
         if (rc == 0 && strstr(joined->refused, JOIN_TOO_SMALL))
-            break; /* a member of an older version would not check */
+            break; /* a member that is behind may know of less data */
     }
     return is_refused ? -EPERM : rc;
 }

@@ -49,9 +49,7 @@ static const char usage[] =
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
-    "All subcommands accept --state DIR|MNT, and can be repeated. Below feature level 15, if\n"
-    "replace NAME NAME was interrupted after the removal, use add with the option for that role.\n"
-    "An arbiter can run only ls.\n";
+    "All subcommands accept --state DIR|MNT, and can be repeated. An arbiter can run only ls.\n";
 
 struct arguments {
     const char *state, *verb, *advertise;
@@ -176,8 +174,6 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     struct buffer params = {0};
     struct admin_response response = {0};
     char token[4096];
-    if (a->light)
-        c.method = "member_add_light";
     asking_catch_up(state_dir);
     int rc = resolve(a, state_dir, &c);
     if (rc == 0)
@@ -219,17 +215,7 @@ static int replace_in_name(const struct arguments *a, const char *state_dir)
                                   .arbiter = role.is_arbiter,
                                   .light = role.is_light,
                                   .absent = role.absent};
-    if (role.is_one_step)
-        return change(&add, state_dir, &changes[0], &is_undecided);
-    if (!a->json)
-        advice_print(stdout,
-                     "%s is not a member until it has joined, and the status does not count it as "
-                     "a failed host",
-                     a->operands[0]);
-    int code = change(&add, state_dir, &changes[0], &is_undecided);
-    if (code != EXIT_FINE)
-        same_name_advise(a->operands[0], &role);
-    return code;
+    return change(&add, state_dir, &changes[0], &is_undecided);
 }
 
 /* Chooses the addresses of this host, of @own. 0, or -errno after printing an error. */

@@ -4,7 +4,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
@@ -55,9 +54,7 @@ static enum presence examine(const msgpack_object *status, const char *name,
     const msgpack_object *member = find(status, "members", name);
     const msgpack_object *invitation = find(admin_get(status, "membership"), "invited", name);
     *role = role_of(member ? member : invitation);
-    role->is_one_step =
-        admin_get_u64(admin_get(status, "membership"), "level", 0) >= LEVEL_CONDITIONS;
-    if (member && role->is_one_step)
+    if (member)
         role->absent = strtoull(admin_get_text(member, "node_id", node, sizeof node, ""), NULL, 16);
     if (!member && invitation)
         return PRESENCE_INVITED;
@@ -93,12 +90,6 @@ static enum presence ask_presence(const char *state_dir, const char *name,
     return presence;
 }
 
-void same_name_advise(const char *name, const struct invited_role *role)
-{
-    complain("member replace: once %s has been removed, complete the replacement with %s", name,
-             COMMAND("member add %s%s", name, option_of(role)));
-}
-
 int same_name_prepare(const char *state_dir, const char *name, struct invited_role *role)
 {
     enum presence presence = ask_presence(state_dir, name, role);
@@ -106,18 +97,5 @@ int same_name_prepare(const char *state_dir, const char *name, struct invited_ro
         sleep(1);
         presence = ask_presence(state_dir, name, role);
     }
-    if (presence != PRESENCE_ABSENT)
-        return presence == PRESENCE_INVITED ? 0 : -1;
-    if (role->is_one_step)
-        return 0;
-    struct admin_response response;
-    struct buffer params = {0};
-    pack_map(&params, 1);
-    pack_key_text(&params, "name", name);
-    int rc = asking_call(state_dir, "member_remove", &params, &response);
-    buffer_deinit(&params);
-    if (rc < 0 && response.code != ADMIN_REFUSED && response.code != ADMIN_NO_QUORUM)
-        same_name_advise(name, role);
-    admin_response_deinit(&response);
-    return rc < 0 ? -1 : 0;
+    return presence == PRESENCE_ERROR ? -1 : 0;
 }

@@ -139,10 +139,10 @@ void asking_complain(const char *state_dir, const struct admin_response *respons
     char problem[ASKING_PROBLEM_SIZE];
     int cause = response->cause;
     bool was_sent = cause == ETIMEDOUT || cause == ECONNRESET || response->is_repeated;
-    if (response->code == ADMIN_UNKNOWN) /* an old daemon may lack paxfs restart */
+    if (response->code == ADMIN_UNKNOWN)
         complain("%s: unknown method, because the daemon is older than this command; to start the "
-                 "installed version, run %s or, if that fails, %s, then %s",
-                 command_name, COMMAND("restart"), COMMAND("stop"), COMMAND("start"));
+                 "installed version, run %s",
+                 command_name, COMMAND("restart"));
     else if (response->code != ADMIN_NO_REPLY)
         complain("%s", response->error);
     else if (cause == ETIMEDOUT && asking_lacks_quorum(state_dir))
@@ -150,8 +150,6 @@ void asking_complain(const char *state_dir, const struct admin_response *respons
     else
         complain("%s: %s%s", command_name, asking_problem(state_dir, -cause, problem),
                  was_sent ? ". If you requested a change, it may still take effect" : "");
-    if (response->is_old && response->code != ADMIN_UNKNOWN && advice_needs_state())
-        complain("add --state %s to the commands that you run on this host", SHELL_WORD(state_dir));
     if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
         asking_complain_of_quorum("");
 }

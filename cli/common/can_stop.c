@@ -45,9 +45,6 @@ void can_stop_print(FILE *out, const msgpack_object *status)
     if (can_stop_exit(status) == EXIT_FINE) {
         advice_print(out, "%s can stop: the other hosts have a proved quorum and a current copy",
                      name);
-    } else if (!admin_get(admin_get(status, "membership"), "can_stop")) {
-        advice_print(out, "the daemon of %s is too old for --can-stop; run %s", name,
-                     COMMAND("restart"));
     } else if (admin_get_bool(admin_get(status, "membership"), "port_unproved", false)) {
         advice_print(out,
                      "%s cannot stop: no member can connect to its advertised address, so it could "

@@ -182,14 +182,6 @@ static void print_page(const struct dev_node *n)
     admin_response_deinit(&status);
 }
 
-/* What is new has what is new in this version at once. A failure does no harm: it comes later. */
-static void finish_upgrade(const struct dev_node *n)
-{
-    struct admin_response response;
-    if (admin_ask(n->state, "upgrade_finish", NULL, -1, 0, &response) == 0)
-        admin_response_deinit(&response);
-}
-
 static bool lacks_settings(const struct dev_node *n)
 {
     struct admin_response status;
@@ -226,10 +218,8 @@ static int up(const struct dev_arguments *a, struct dev_node *nodes)
         rc = up_await(&c, nodes, count);
     if (rc < 0)
         return EXIT_FAILED;
-    if (is_new) {
-        finish_upgrade(&nodes[0]);
+    if (is_new)
         await_settings(nodes, count);
-    }
     if (a->arbiter && c.count == 2 &&
         (dev_add(a) != EXIT_FINE || dev_cluster_load(&c) < 0 || (count = up_nodes(&c, nodes)) < 0))
         return EXIT_FAILED;

@@ -49,9 +49,7 @@ static bool check_capacity_at(struct findings *f, const struct token *token, con
         findings_add(f, FINDING_FAIL, "capacity", "free some space, or use a larger disk", "%s",
                      reply.refused);
     else
-        findings_add(f, FINDING_WARN, "capacity",
-                     "check that the token is unused; hosts before version 0.5.0 do not support "
-                     "this check",
+        findings_add(f, FINDING_WARN, "capacity", "check that the token is unused",
                      "not compared with the cluster's data: %s replied: %s", address,
                      reply.refused);
     return true;

@@ -80,7 +80,7 @@ void doctor_look_at_denials(struct doctor *d)
         report(&d->findings, &reply.result);
     else
         findings_add(&d->findings, FINDING_OK, ABOUT, NULL,
-                     "the daemon's restrictions are shown once a daemon of this version responds");
+                     "the daemon's restrictions are shown once a daemon responds");
     if (has_reply)
         admin_response_deinit(&reply);
 }

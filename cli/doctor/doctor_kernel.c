@@ -27,8 +27,7 @@ void doctor_look_at_kernel(struct doctor *d)
     const msgpack_object *kernel = mount ? admin_get(mount, "kernel") : NULL;
     if (!kernel) {
         findings_add(f, FINDING_OK, "kernel", NULL,
-                     "Linux %s; its limits are shown once a daemon of this version serves a mount",
-                     name.release);
+                     "Linux %s; its limits are shown once a daemon serves a mount", name.release);
         return;
     }
     findings_add(

@@ -61,7 +61,7 @@ static void pack_waits(struct buffer *b, const msgpack_object *answer)
         pack_key_name(b, "mount", mount);
     else
         pack_key_text(b, "mount", NULL);
-    pack_key_u64(b, "count", admin_get_u64(answer, "count", waits->size));
+    pack_key_u64(b, "count", admin_get_u64(answer, "count", 0));
     pack_text(b, "waits");
     pack_array(b, waits->size);
     for (uint32_t i = 0; i < waits->size; i++)

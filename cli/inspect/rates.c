@@ -50,10 +50,9 @@ static const msgpack_object *find(const msgpack_object_array *list, const char *
     return NULL;
 }
 
-/* Daemons of version 0.1.0 count all errnos alone. */
 static uint64_t failures_of(const msgpack_object *operation)
 {
-    return admin_get_u64(operation, "failures", admin_get_u64(operation, "errors", 0));
+    return admin_get_u64(operation, "failures", 0);
 }
 
 /* @before: NULL: there was none. */
@@ -147,7 +146,6 @@ int rates_read(const msgpack_object *before, const msgpack_object *after,
     read_status(status, r);
     r->bytes_read_per_s = growth(before, after, "bytes_read") / r->seconds;
     r->bytes_written_per_s = growth(before, after, "bytes_written") / r->seconds;
-    r->has_usage = admin_get(after, "cpu_us") != NULL;
     r->cpu_percent = growth(before, after, "cpu_us") / 10000 / r->seconds;
     r->bytes_sent_per_s = growth(before, after, "bytes_sent") / r->seconds;
     r->bytes_received_per_s = growth(before, after, "bytes_received") / r->seconds;
@@ -209,12 +207,10 @@ void rates_render(FILE *out, const struct rates *r)
             r->bytes_written_per_s / MIB);
     fprintf(out, "slots    %.0f/s cluster-wide; %.1f log records per sync\n", r->slots_per_s,
             r->records_a_sync);
-    if (r->has_usage) {
-        fprintf(out, "network  %.2f MiB/s sent, %.2f MiB/s received\n", r->bytes_sent_per_s / MIB,
-                r->bytes_received_per_s / MIB);
-        fprintf(out, "daemon   %.0f%% CPU; %.1f MiB resident, of which %.1f MiB private\n",
-                r->cpu_percent, (double)r->resident_bytes / MIB, (double)r->private_bytes / MIB);
-    }
+    fprintf(out, "network  %.2f MiB/s sent, %.2f MiB/s received\n", r->bytes_sent_per_s / MIB,
+            r->bytes_received_per_s / MIB);
+    fprintf(out, "daemon   %.0f%% CPU; %.1f MiB resident, of which %.1f MiB private\n",
+            r->cpu_percent, (double)r->resident_bytes / MIB, (double)r->private_bytes / MIB);
     loads_render_summary(out, &r->loads);
     render_table(out, "STAGE", r->stages, r->stage_count);
     render_table(out, "OPERATION", r->operations, r->operation_count);
@@ -245,7 +241,7 @@ static void pack_rates(struct buffer *b, const char *key, const struct rate *rat
 void rates_print_json(FILE *out, const struct rates *r)
 {
     struct buffer b = {0};
-    pack_map(&b, (r->has_usage ? 17 : 14) + LOADS_KEYS);
+    pack_map(&b, 17 + LOADS_KEYS);
     pack_key_text(&b, "node", r->node);
     pack_key_text(&b, "health", r->health);
     pack_key_text(&b, "leader", r->leader);
@@ -258,11 +254,9 @@ void rates_print_json(FILE *out, const struct rates *r)
     pack_key_u64(&b, "oldest_wait_ms", r->oldest_wait_ms);
     pack_key_u64(&b, "resident_bytes", r->resident_bytes);
     pack_key_u64(&b, "private_bytes", r->private_bytes);
-    if (r->has_usage) {
-        pack_double_of(&b, "cpu_percent", r->cpu_percent);
-        pack_double_of(&b, "bytes_sent_per_s", r->bytes_sent_per_s);
-        pack_double_of(&b, "bytes_received_per_s", r->bytes_received_per_s);
-    }
+    pack_double_of(&b, "cpu_percent", r->cpu_percent);
+    pack_double_of(&b, "bytes_sent_per_s", r->bytes_sent_per_s);
+    pack_double_of(&b, "bytes_received_per_s", r->bytes_received_per_s);
     pack_rates(&b, "stages", r->stages, r->stage_count);
     pack_rates(&b, "operations", r->operations, r->operation_count);
     loads_pack(&b, &r->loads);

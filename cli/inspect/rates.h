@@ -21,7 +21,6 @@ struct rates {
     char node[RATES_NAME_SIZE], health[RATES_NAME_SIZE], leader[RATES_NAME_SIZE];
     double seconds;
     double bytes_read_per_s, bytes_written_per_s;
-    bool has_usage; /* the daemon reports CPU time and network traffic: version 0.5.0 or later */
     double cpu_percent; /* 100: one core */
     double bytes_sent_per_s, bytes_received_per_s;
     uint64_t resident_bytes, private_bytes;

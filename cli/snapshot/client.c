@@ -5,18 +5,15 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "fs/command.h"
 
-enum { DELETE_ATTEMPTS = 5 };
-
 struct call {
     const char *state_dir, *method;
     struct buffer params;
-    unsigned flags;   /* for admin_ask() */
+    unsigned flags;   /* for admin_ask(), besides ADMIN_REPEAT */
     bool is_repeated; /* an earlier attempt may have taken effect */
     enum fs_set_verdict verdict;
 };
@@ -39,16 +36,14 @@ static const char *corrected(char *error)
 }
 
 /* Frees the parameters. Returns 0 with @response, the positive errno of the reply, or -1 after
- * printing the error. Without ADMIN_REPEAT, a restart of the daemon returns ESHUTDOWN. */
+ * printing the error. */
 static int call(struct call *c, struct admin_response *response)
 {
-    int rc = admin_ask(c->state_dir, c->method, &c->params, -1, c->flags, response);
+    int rc = admin_ask(c->state_dir, c->method, &c->params, -1, ADMIN_REPEAT | c->flags, response);
     buffer_deinit(&c->params);
     c->is_repeated = response->is_repeated;
     if (rc == 0)
         return 0;
-    if (!(c->flags & ADMIN_REPEAT) && admin_was_interrupted(response))
-        return ESHUTDOWN;
     if (response->code == ADMIN_NO_QUORUM && c->is_repeated)
         return ETIMEDOUT; /* its text is true only of the last attempt */
     if (response->code == ADMIN_NO_REPLY)
@@ -65,10 +60,7 @@ static int call(struct call *c, struct admin_response *response)
 static int fail(int error, bool is_change)
 {
     const char *doubt = is_change ? ", but the change may still take effect" : "";
-    if (error == EPROTONOSUPPORT)
-        complain("%s: snapshots need feature level %d; upgrade all hosts, then run %s",
-                 asking_command(), LEVEL_SIXTH, COMMAND("upgrade finish"));
-    else if (error == ETIMEDOUT)
+    if (error == ETIMEDOUT)
         complain("%s: timed out after 10 s%s; this host has no quorum or is catching up, see %s",
                  asking_command(), doubt, COMMAND("status"));
     else if (error == ESHUTDOWN)
@@ -85,8 +77,7 @@ static int fail(int error, bool is_change)
 static int list_with(const char *state_dir, const uint64_t *slots, size_t count,
                      struct admin_response *list)
 {
-    struct call c = {state_dir, "snapshot_list",
-                     .flags = ADMIN_REPEAT | (count ? ADMIN_UNLIMITED : 0)};
+    struct call c = {state_dir, "snapshot_list", .flags = count ? ADMIN_UNLIMITED : 0};
     pack_map(&c.params, 1);
     pack_text(&c.params, "slots");
     pack_array(&c.params, (uint32_t)count);
@@ -151,7 +142,7 @@ int snapshot_client_find_slot(const char *state_dir, const char *name, uint64_t 
 /* The caller adds @pairs more parameters. */
 static struct call begin_change(const char *state_dir, enum fs_op op, uint32_t pairs)
 {
-    struct call c = {state_dir, "snapshot_change", .flags = ADMIN_REPEAT};
+    struct call c = {.state_dir = state_dir, .method = "snapshot_change"};
     pack_map(&c.params, 1 + pairs);
     pack_key_u64(&c.params, "op", op);
     return c;
@@ -249,33 +240,14 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
     return fail_create(name, rc);
 }
 
-/* Below LEVEL_CONDITIONS, the daemon ignores @slot, and the name may have passed to a newer
- * snapshot during a restart. The request is therefore repeated only if the name still belongs to
- * @slot. */
+/* With @slot, a repeated request cannot delete a newer snapshot that has taken the name. */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
 {
-    for (int attempt = 1;; attempt++) {
-        struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 2);
-        c.flags = 0;
-        pack_key_u64(&c.params, "slot", slot);
-        pack_key_text(&c.params, "name", name);
-        int rc = change(&c, NULL);
-        if (rc != ESHUTDOWN || attempt == DELETE_ATTEMPTS)
-            return rc == ENOENT ? 0 : fail(rc, true);
-        uint64_t current;
-        if (snapshot_client_find_slot(state_dir, name, &current) < 0) {
-            complain("snapshot '%s' may have been deleted; see %s", name, COMMAND("snapshot list"));
-            return -1;
-        }
-        if (current != slot)
-            return 0;
-    }
-}
-
-/* A daemon of an older version replies with EINVAL. */
-static bool is_unsupported(int error)
-{
-    return error == EPROTONOSUPPORT || error == EINVAL;
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 2);
+    pack_key_u64(&c.params, "slot", slot);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, NULL);
+    return rc == ENOENT ? 0 : fail(rc, true);
 }
 
 int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slot)
@@ -284,8 +256,6 @@ int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slo
     pack_key_u64(&c.params, "slot", slot);
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, NULL);
-    if (is_unsupported(rc))
-        return snapshot_client_delete(state_dir, name, slot);
     return rc == EBUSY ? 1 : rc == ENOENT ? 0 : fail(rc, true);
 }
 
@@ -303,8 +273,6 @@ int snapshot_client_job(const char *state_dir, enum job_step step, const struct 
     pack_key_text(&c.params, "path", job->path);
     pack_key_text(&c.params, "detail", job->detail);
     int rc = change(&c, NULL);
-    if (is_unsupported(rc))
-        return EPROTONOSUPPORT;
     return rc == ENOENT || rc == EOVERFLOW || rc == EBUSY || rc == ESTALE ? rc : fail(rc, false);
 }
 
@@ -323,12 +291,7 @@ int snapshot_client_backed_up(const char *state_dir, const char *name)
     struct call c = begin_change(state_dir, FS_SNAPSHOT_BACKED_UP, 1);
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, NULL);
-    if (!is_unsupported(rc))
-        return rc == ENOENT ? fail_missing(name) : fail(rc, true);
-    complain("backup: paxfs status shows backups only from feature level %d on; upgrade all hosts, "
-             "then run %s",
-             LEVEL_EIGHTH, COMMAND("upgrade finish"));
-    return 1;
+    return rc == ENOENT ? fail_missing(name) : fail(rc, true);
 }
 
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES],

@@ -39,12 +39,10 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot);
 /* For automatic deletions, of a name that is never reused. Returns 1 if the snapshot is in use. */
 int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slot);
-/* Also returns, without a message, the positive errors of FS_JOB, or EPROTONOSUPPORT. */
+/* Also returns, without a message, the positive errors of FS_JOB. */
 int snapshot_client_job(const char *state_dir, enum job_step step, const struct job *job);
 int snapshot_client_keep(const char *state_dir, const char *name);
-/* Records that @name has a good backup. Returns 1, after a message, if the feature level is too
- * low.
- */
+/* Records that @name has a good backup. */
 int snapshot_client_backed_up(const char *state_dir, const char *name);
 /* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES],

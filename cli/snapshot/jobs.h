@@ -1,7 +1,6 @@
 /* cli/snapshot/jobs.h: reports restores in place and backup runs to the cluster, so
  * that `paxfs status` shows them on every host (fs/job.h). If the process dies between a begin and
- * jobs_end(), the daemon records an interruption. Below the feature level of jobs, nothing is
- * recorded and the calls succeed.
+ * jobs_end(), the daemon records an interruption.
  *
  * Functions return 0, or -1 after they have printed the error. */
 #ifndef CLI_SNAPSHOT_JOBS_H

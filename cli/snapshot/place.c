@@ -178,7 +178,7 @@ static int find(const char *path, struct place *p, bool knows_binds)
 {
     if (locate_await_quorum(path) < 0)
         return -1;
-    /* A link in a bind mount may lead to a whole mount. Version 1.0.0 accepts such a path. */
+    /* A link in a bind mount may lead to a whole mount. */
     int rc = resolve(path, p, false);
     if (rc == 0 && !p->mount_size && knows_binds)
         rc = resolve(path, p, true);

@@ -52,8 +52,6 @@ static void print_use(const struct volume_info *info)
                is_exclusive && strcmp(info->hosts[i], info->writer) != 0 ? " (read-only)" : "");
     for (uint32_t i = 0; i < info->barred.count; i++)
         printf(" (%s is barred)", ESCAPED(info->barred.names[i]));
-    if (info->is_unprotected)
-        printf(" (not protected until %s)", ESCAPED(COMMAND("upgrade finish")));
     puts(info->is_restoring ? " (unfinished restore)" : "");
 }
 

@@ -210,10 +210,7 @@ static bool run_access(struct invocation *c)
     if (volume_set_shared(c->volumes, c->first, is_shared, &c->info, &c->error))
         return false;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
-    report(c, "volume %s is now %s%s\n", c->first, c->second,
-           c->info.is_unprotected
-               ? FORMATTED(", but not protected until %s", COMMAND("upgrade finish"))
-               : "");
+    report(c, "volume %s is now %s\n", c->first, c->second);
     return report_change(c, is_changed);
 }
 

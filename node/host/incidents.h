@@ -3,7 +3,7 @@
  *
  * The record is the file STATE/incidents, because an incident can cost the host its store or its
  * log, and an arbiter has no store. libuv's thread pool writes it, so that a hung disk does not
- * block the loop. From LEVEL_INCIDENTS on, the members receive the record twice a second.
+ * block the loop. The members receive the record twice a second.
  *
  * A daemon creates the empty file STATE/running, and removes it before a planned exit. The next
  * daemon therefore detects a crash, a kill and a power cut alike. */

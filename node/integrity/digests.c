@@ -6,7 +6,6 @@
 #include <sys/random.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -115,15 +114,13 @@ static void end_verification(struct digests *d)
     pack_text(&b, "members");
     pack_array(&b, (uint32_t)__builtin_popcount(roster_data(h)));
     EACH_DATA_SEAT (h, i) {
-        bool has_light_digest = h->membership.level >= LEVEL_FOURTEENTH;
-        pack_map(&b, 2 + (uint32_t)has_light_digest);
+        pack_map(&b, 3);
         pack_key_text(&b, "name", h->membership.members[i].name);
         if (has_answered(d, i))
             pack_key_digest(&b, "digest", v->digests[i]);
         else
             pack_key_text(&b, "digest", NULL);
-        if (has_light_digest)
-            pack_light_digest(&b, d, i);
+        pack_light_digest(&b, d, i);
     }
     if (light_members)
         pack_light_members(&b, d, light_members);

@@ -69,7 +69,7 @@ void fence_on_change(void *host, struct admin_request *r, const msgpack_object *
     struct fence_request request = {h, r, pack_change, .is_on = is_on};
     char name[2 * MEMBER_NAME_MAX], names[ROSTER_NAMES_SIZE], text[ERROR_SIZE];
     admin_request_set_command(r, is_on ? "fence" : "unfence");
-    if (operator_refuses(host, r, LEVEL_SEVENTH))
+    if (operator_refuses(host, r, LEVEL_FLOOR))
         return;
     admin_get_text(params, "name", name, sizeof name, "");
     uint32_t seat = membership_seat_by_name(&h->membership, name);
@@ -163,7 +163,7 @@ void fence_on_lock_timeout(void *host, struct admin_request *r, const msgpack_ob
         pack_timeout(&b, &request, 0);
         admin_reply(r, &b);
         buffer_deinit(&b);
-    } else if (!operator_refuses(host, r, LEVEL_SEVENTH)) {
+    } else if (!operator_refuses(host, r, LEVEL_FLOOR)) {
         submit(&request, &(struct fs_command){.op = FS_SET_LOCK_TIMEOUT, .number = seconds});
     }
 }

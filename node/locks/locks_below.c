@@ -48,9 +48,5 @@ void locks_below_on_request(void *host, struct admin_request *r, const msgpack_o
     struct query *q = malloc(sizeof *q);
     ASSERT(q);
     *q = (struct query){host, r, .top = admin_get_u64(params, "inode", FS_ROOT_INO)};
-    /* After an error, a released client would read the mount instead, and wait there for ever. */
-    if (admin_get_bool(params, "has_deadline", false))
-        operator_submit(host, r, &FS_BARRIER, on_applied, q);
-    else
-        host_submit(host, &FS_BARRIER, on_applied, q);
+    operator_submit(host, r, &FS_BARRIER, on_applied, q);
 }

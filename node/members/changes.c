@@ -37,7 +37,6 @@ struct change {
     bool is_under_way; /* its command is not decided yet */
     bool is_decided;
     bool is_current; /* a command was applied for this request, so the membership is up to date */
-    bool has_begun; /* the first of two commands has been applied */
     uint64_t again_ns;        /* when to submit it again; 0: never */
     uint64_t from;            /* the slot from which it is in force, once decided */
     uint64_t last_generation; /* for recalls_end_host() */
@@ -238,10 +237,6 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
             submit(c);
     } else if (outcome->verdict == MEMBERSHIP_BUSY) {
         c->again_ns = clock_now_ns() + BUSY_AGAIN_NS;
-    } else if (outcome->verdict == MEMBERSHIP_DONE && c->command.op == FS_JOIN) {
-        c->command = (struct fs_command){.op = FS_REMOVE, .node = c->command.node};
-        c->has_begun = true;
-        c->again_ns = clock_now_ns();
     } else if (outcome->verdict == MEMBERSHIP_DONE || outcome->verdict == MEMBERSHIP_ALREADY) {
         members_follow(h);
         c->is_decided = true;
@@ -267,10 +262,7 @@ static void submit(struct change *c)
     }
     c->again_ns = 0;
     c->is_under_way = true;
-    if (c->has_begun)
-        host_submit(h, &c->command, on_decided, c);
-    else
-        operator_submit(h, c->request, &c->command, on_decided, c);
+    operator_submit(h, c->request, &c->command, on_decided, c);
 }
 
 /* ---- checks before a change ---- */
@@ -465,12 +457,6 @@ static bool look_at_add(struct change *c)
             return false;
         replaces = h->membership.members[seat].node;
     }
-    if (c->is_arbiter && h->membership.level < LEVEL_EIGHTH)
-        return refuse(c, "an arbiter needs feature level %d; see %s", LEVEL_EIGHTH,
-                      COMMAND("upgrade"));
-    if (c->is_light && h->membership.level < LEVEL_FOURTEENTH)
-        return refuse(c, "a light member needs feature level %d; see %s", LEVEL_FOURTEENTH,
-                      COMMAND("upgrade"));
     if (c->votes && !membership_admits_voter(&h->membership, c->is_arbiter, replaces)) {
         answer_verdict(c, MEMBERSHIP_ARBITER);
         return false;
@@ -503,33 +489,14 @@ static bool look_at_add(struct change *c)
 
 static bool cancel(struct change *c, const struct invitation *v)
 {
+    if (c->host->membership.level < LEVEL_FLOOR)
+        return refuse(c, "%s is only invited, and an invitation cannot be cancelled while the cluster "
+                         "is migrating; repeat the command when %s no longer shows migrating",
+                      c->name, COMMAND("status"));
     memcpy(c->secret, v->secret, SECRET_SIZE);
     c->ends_invitation = true;
     c->command =
         (struct fs_command){.op = FS_UNINVITE, .data = c->secret, .data_size = SECRET_SIZE};
-    return true;
-}
-
-/* Below LEVEL_CONDITIONS, only its use ends an invitation, so a member that does not exist joins by
- * it and is removed. Nothing is ever sent to its address (RFC 6666). */
-static bool use_up(struct change *c, const struct invitation *open)
-{
-    uint64_t nobody;
-    if (config_random_id(&nobody) < 0)
-        return refuse(c, "cannot get random bytes from the kernel; run the command again");
-    memcpy(c->secret, open->secret, SECRET_SIZE);
-    snprintf(c->address, sizeof c->address, "[100::%x:%x]:1", (unsigned)(nobody >> 48),
-             (unsigned)(nobody >> 32 & 0xffff));
-    c->ends_invitation = true;
-    c->command = (struct fs_command){.op = FS_JOIN,
-                                     .node = nobody,
-                                     .level = c->host->membership.level,
-                                     .data = c->secret,
-                                     .data_size = SECRET_SIZE,
-                                     .name = c->name,
-                                     .name_size = (uint32_t)strlen(c->name),
-                                     .address = c->address,
-                                     .address_size = (uint32_t)strlen(c->address)};
     return true;
 }
 
@@ -542,7 +509,7 @@ static bool look_at_remove(struct change *c)
     if (vacancy)
         return cancel(c, vacancy);
     if (seat == MEMBERS_MAX && open)
-        return h->membership.level >= LEVEL_CONDITIONS ? cancel(c, open) : use_up(c, open);
+        return cancel(c, open);
     if (seat == MEMBERS_MAX) {
         char did[SENTENCE_SIZE + ROSTER_NAMES_SIZE], names[ROSTER_NAMES_SIZE];
         snprintf(did, sizeof did,
@@ -626,7 +593,7 @@ static bool may_take_address(struct change *c)
     uint32_t occupants = membership_occupants(&h->membership, c->command.node, c->address);
     uint32_t present = roster_listening_at(h, occupants, c->address);
     c->displaced = occupants ? h->membership.members[__builtin_ctz(occupants)].node : 0;
-    if (!present || c->force || h->membership.level < LEVEL_TENTH) /* apply then refuses it */
+    if (!present || c->force)
         return true;
     const char *name = h->membership.members[__builtin_ctz(present)].name;
     return refuse(c,
@@ -661,7 +628,7 @@ static bool look_at_address(struct change *c)
 /* Checks the change and makes its command. False: the request is answered already. */
 static bool look_at(struct change *c)
 {
-    if (operator_refuses(c->host, c->request, c->absent ? LEVEL_CONDITIONS : 0)) {
+    if (operator_refuses(c->host, c->request, 0)) {
         c->request = NULL;
         return false;
     }

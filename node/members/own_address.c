@@ -12,7 +12,7 @@
 #include "rpc/resolve.h"
 #include "state/names.h"
 
-#define DIAL_BACK_NS (5 * NS_PER_S) /* version 0.14.1 dials a missing member only after 3 s */
+#define DIAL_BACK_NS (5 * NS_PER_S)
 
 int own_address_listen(struct host *h, const char *address)
 {

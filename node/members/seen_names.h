@@ -1,7 +1,7 @@
 /* node/members/seen_names.h: tells a repeated removal from a misspelled name.
  *
  * The membership has the names of the last removed members. It has no record of a cancelled
- * invitation, nor the name of a member that left below LEVEL_CONDITIONS. Each daemon therefore also
+ * invitation, and a migrated one lacks some names (migrate/README.md). Each daemon therefore also
  * remembers the names that it has seen since its start. A forgotten name counts as misspelled,
  * which only makes a harmless repetition fail. Loop thread. */
 #ifndef NODE_MEMBERS_SEEN_NAMES_H

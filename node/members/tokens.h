@@ -8,8 +8,8 @@
  * spends all used tokens.
  *
  * The log does not record that an arbiter has connected until it votes. Before that, each member
- * knows it from its memory and, from LEVEL_TWELFTH on, from the file `positions`, which is written
- * within seconds. A member that has neither admits the token until the promotion or the expiry.
+ * knows it from its memory and from the file `positions`, which is written within seconds. A member
+ * that has neither admits the token until the promotion or the expiry.
  *
  * A member that is behind can take a spent token for an open one. Only a check that follows a
  * barrier may therefore admit a host. */

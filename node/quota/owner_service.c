@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/text/advice.h"
 #include "fs/store/read/lock_query.h"
@@ -221,8 +220,6 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
     operator_hold(h, &request->reply, r, NO_QUORUM);
     if (request->ino == 0 || !parse_action(params, request))
         operator_refuse(&request->reply, "the request needs an inode and a valid action");
-    else if (h->membership.level < LEVEL_EIGHTH || h->membership.level < fs_op_level(request->op))
-        reply(request, "unsupported", &(struct quota_owner){.node = 0});
     else if (request->op == FS_QUOTA_BAR)
         bar_if_silent(s, request, params);
     else
@@ -297,7 +294,7 @@ void owner_service_renew(void *service)
     struct owner_service *s = service;
     struct host *h = s->host;
     struct store_reader *reader;
-    if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_THIRTEENTH)
+    if (h->stop_phase == STOP_NOT)
         (void)presence_observe(s->members, h);
     if (s->is_reopening || !can_reopen(h) || store_look(h->store, &reader) < 0)
         return;

@@ -3,8 +3,8 @@
  *   quota_owner {inode, action, generation, force} -> {result, exclusive, owner, local, generation}
  *
  * `action` is query, take, release or clear. A change applies only to the given generation.
- * `result` is done, busy, changed, again, missing, fenced or unsupported. The other fields describe
- * the quota at a time between the request and the reply.
+ * `result` is done, busy, changed, again, missing or fenced. The other fields describe the quota
+ * at a time between the request and the reply.
  *
  *   quota_owner {inode, action: "bar", host, epoch, age_ns} -> {result}
  *   quota_owner {inode, action: "unbar"} -> {result}

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/text/advice.h"
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
@@ -32,7 +31,7 @@ void quota_service_tick(void *service)
     struct store_reader *reader;
     uint64_t scanning = 0;
     if (s->is_scanning || !h->driver || h->stop_phase != STOP_NOT || !host_is_serving(h) ||
-        h->membership.level < LEVEL_SIXTH || store_look(h->store, &reader) < 0)
+        store_look(h->store, &reader) < 0)
         return;
     s->is_scanning = store_quota_scanning(reader, &scanning) == 0 && scanning;
     store_look_end(reader);
@@ -187,8 +186,8 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
                  : pack_page(&b, s->host, reader, &after);
         pack_end_array(&b, list);
         pack_key_u64(&b, "next", after);
-        if (rc == 0 && s->host->membership.level >= LEVEL_THIRTEENTH) {
-            uint64_t epoch = 0; /* of this host's session; its presence shows that bars work */
+        if (rc == 0) {
+            uint64_t epoch = 0; /* of this host's session */
             rc = store_session_epoch(reader, s->host->config.node_id, &epoch);
             pack_key_u64(&b, "epoch", epoch);
         }

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "base/text/advice.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/store/read/room_query.h"
@@ -21,7 +20,7 @@ static int pack_cluster(struct buffer *b, const struct host *h, struct store_rea
     pack_key_u64(b, "snapshots", room.snapshot_count);
     pack_key_u64(b, "deleting", room.deleting_count);
     pack_key_bool(b, "held", pending_space_is_held(h, reader));
-    pack_key_bool(b, "shares_data", h->membership.level >= LEVEL_EIGHTH);
+    pack_key_bool(b, "shares_data", true); /* only the last release's command reads it */
     return 0;
 }
 

@@ -27,7 +27,7 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 static void follow_clocks(struct clocks *c, uint64_t now_ns)
 {
     struct host *h = c->host;
-    bool may = h->driver && h->membership.level >= LEVEL_SECOND && h->stop_phase == STOP_NOT;
+    bool may = h->driver && h->membership.level >= LEVEL_FLOOR && h->stop_phase == STOP_NOT;
     uint64_t lag_ns = may ? driver_lag_ns(h->driver) : 0;
     if (lag_ns < TIME_AHEAD_NS) {
         c->lagging_ns = 0;

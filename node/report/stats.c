@@ -5,7 +5,6 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/text/errno_name.h"
 #include "node/host/roster.h"
 #include "rpc/connection.h"
@@ -91,11 +90,9 @@ static void pack_stages(struct buffer *b, const struct sources *sources,
         {"answer", &s->answer},
         {"recall", &sources->recalls->took},
     };
-    /* The last one is of a level that may be to come. */
-    uint32_t count = ARRAY_COUNT(stages) - (sources->host->membership.level < LEVEL_THIRD);
     pack_text(b, "stages");
-    pack_array(b, count + 1);
-    for (uint32_t i = 0; i < count; i++) {
+    pack_array(b, ARRAY_COUNT(stages) + 1);
+    for (size_t i = 0; i < ARRAY_COUNT(stages); i++) {
         struct histogram_view v;
         histogram_view(stages[i].took, &v);
         pack_map(b, 4);

@@ -20,8 +20,8 @@
  *   bytes_sent, bytes_received  on the connections to other hosts
  *   cpu_us                      CPU time of all threads of the daemon
  *   traffic: [{name, uptime_ms, calls, bytes_read, bytes_written}]
- *                               of this host and, from feature level 4 on, of each connected
- *                               member, as last reported; uptime_ms is that member's
+ *                               of this host and of each connected member, as last reported;
+ *                               uptime_ms is that member's
  *   stages: [{name, count, sum_us, buckets}]
  *                               where the time of this host's changes goes, in this order: queue
  *                               (until it is proposed), decide, apply (until it is committed here),

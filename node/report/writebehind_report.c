@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/text/advice.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
@@ -99,7 +98,7 @@ void writebehind_report_pack(struct buffer *b, const struct sources *s)
     const struct host *h = s->host;
     struct writebehind_view v;
     uint64_t now_ns = clock_now_ns();
-    if (h->membership.level < LEVEL_THIRD)
+    if (h->membership.version == 0)
         return;
     writebehind_view(h->writebehind, &v);
     size_t map = pack_begin(b, "ahead");

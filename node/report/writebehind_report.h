@@ -8,7 +8,7 @@
 
 struct buffer;
 
-/* Packs the key `ahead`, from LEVEL_THIRD on. */
+/* Packs the key `ahead`, once this host knows its cluster's settings. */
 void writebehind_report_pack(struct buffer *b, const struct sources *s);
 /* This host has a mount, and a loss has stopped it. */
 bool writebehind_report_is_stopped(const struct host *h);

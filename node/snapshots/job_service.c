@@ -6,15 +6,14 @@
 
 #include "base/anchor.h"
 #include "base/clock.h"
-#include "base/level.h"
 
 #define RENEW_NS     (HOST_PINS_NS / 24)
 #define INHERITED_NS (3600 * NS_PER_S)
 
 static bool may_submit(const struct host *h)
 {
-    return h->membership.level >= LEVEL_TWELFTH && h->stop_phase == STOP_NOT &&
-           !h->is_quarantined && !h->has_left;
+    return h->membership.version != 0 && h->stop_phase == STOP_NOT && !h->is_quarantined &&
+           !h->has_left;
 }
 
 /* The next check observes the result. */

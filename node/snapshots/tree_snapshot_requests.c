@@ -8,10 +8,8 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/job.h"
 #include "node/host/operator.h"
-#include "node/members/members.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
 #define REPLY_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
@@ -104,15 +102,10 @@ void tree_snapshot_on_list(void *requests, struct admin_request *r, const msgpac
 
 static void reply_to_read(struct host *h, const struct tree_snapshot_read *read)
 {
-    if (!is_running(h)) {
+    if (!is_running(h))
         reply_error(read->asked, ESHUTDOWN);
-        return;
-    }
-    members_follow(h); /* the feature level may just have risen */
-    if (read->rc < 0)
+    else if (read->rc < 0)
         reply_error(read->asked, read->rc == -ECANCELED ? ETIMEDOUT : -read->rc);
-    else if (h->membership.level < LEVEL_SIXTH)
-        reply_error(read->asked, EPROTONOSUPPORT);
     else
         admin_reply(read->asked, &read->reply);
 }
@@ -263,8 +256,7 @@ static bool read_command(struct tree_snapshot_change *change, const msgpack_obje
         c->number = admin_get_u64(params, "number", 0);
         return true;
     }
-    if (change->host->membership.level >= LEVEL_CONDITIONS)
-        c->slot = admin_get_u64(params, "slot", 0);
+    c->slot = admin_get_u64(params, "slot", 0);
     c->name = admin_get_text(params, "name", change->name, sizeof change->name, "");
     c->name_size = (uint32_t)strlen(c->name);
     return tree_snapshot_is_name(c->name, c->name_size);
@@ -274,16 +266,15 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
 {
     struct tree_snapshot_requests *all = requests;
     struct host *h = all->host;
-    if (!is_running(h) || h->membership.level < LEVEL_SIXTH) {
-        reply_error(r, is_running(h) ? EPROTONOSUPPORT : ESHUTDOWN);
+    if (!is_running(h) || h->membership.version == 0) {
+        reply_error(r, ESHUTDOWN);
         return;
     }
     struct tree_snapshot_change *change = calloc(1, sizeof *change);
     ASSERT(change);
     change->host = h;
-    bool is_valid = read_command(change, params);
-    if (!is_valid || h->membership.level < fs_op_level(change->command.op)) {
-        reply_error(r, is_valid ? EPROTONOSUPPORT : EINVAL);
+    if (!read_command(change, params)) {
+        reply_error(r, EINVAL);
         free(change);
         return;
     }

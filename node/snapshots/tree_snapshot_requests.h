@@ -9,8 +9,8 @@
  *
  * A failure is not an error message but the reply {error: errno}, so that the command can decide
  * whether to try again. Besides the outcomes of the commands, the errors are ETIMEDOUT (a list has
- * no quorum), ESHUTDOWN (the daemon is starting or stopping; a change may still take effect) and
- * EPROTONOSUPPORT (the feature level is too low). A change that times out gets an error message. */
+ * no quorum) and ESHUTDOWN (the daemon is starting or stopping; a change may still take effect).
+ * A change that times out gets an error message. */
 #ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_REQUESTS_H
 #define NODE_SNAPSHOTS_TREE_SNAPSHOT_REQUESTS_H
 

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/tree_snapshot_query.h"
 
@@ -68,7 +67,7 @@ void tree_snapshot_schedule_tick(void *schedule)
         s->elections = h->elections;
         s->elected_ns = clock_now_ns();
     }
-    if (h->membership.level < LEVEL_SIXTH || h->is_quarantined)
+    if (h->is_quarantined)
         return;
     uint64_t wall_ns = may_submit(s) ? driver_wall_ns(h->driver) : 0;
     if (store_look(h->store, &reader) < 0)

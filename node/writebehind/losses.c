@@ -169,8 +169,6 @@ void losses_pack(struct buffer *b, const struct losses_view *view)
         pack_key_text(b, "host", loss->host);
         pack_key_u64(b, "time_ms", loss->time_ns / NS_PER_MS);
         pack_key_u64(b, "changes", loss->changes);
-        pack_text(b, "files"); /* always empty; scripts written for version 0.3.0 read the key */
-        pack_array(b, 0);
         pack_end_map(b, map);
     }
 }

@@ -77,12 +77,12 @@ void render_arbiter(FILE *out, const msgpack_object *status)
         return;
     snprintf(line, sizeof line, "%s: %s, log %" PRIu64 " %% full", text_of(arbiter, "name", name),
              admin_get_bool(arbiter, "voting", false) ? "voting"
-             : admin_get_bool(arbiter, "up", true)    ? "standby"
+             : admin_get_bool(arbiter, "up", false)   ? "standby"
                                                       : "down",
              admin_get_u64(arbiter, "log_percent", 0));
     if (strcmp(text_of(status, "leader", name), "-") == 0) /* the figures come from heartbeats */
         snprintf(line, sizeof line, "%s: %s, log usage unknown", text_of(arbiter, "name", name),
-                 admin_get_bool(arbiter, "up", true) ? "up" : "down");
+                 admin_get_bool(arbiter, "up", false) ? "up" : "down");
     render_line(out, "arbiter", line);
 }
 
@@ -192,7 +192,7 @@ void render_versions(FILE *out, const msgpack_object *status)
             render_version(out, members, i, version);
     }
     fprintf(out, "feature level %" PRIu64 "\n",
-            admin_get_u64(admin_get(status, "membership"), "level", 1));
+            admin_get_u64(admin_get(status, "membership"), "level", 0));
 }
 
 static void render_invited(FILE *out, const msgpack_object *status)

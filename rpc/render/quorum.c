@@ -57,7 +57,7 @@ void render_quorum(FILE *out, const msgpack_object *status)
     uint64_t voters = admin_get_u64(membership, "voters", 0);
     uint64_t up = admin_get_u64(membership, "voters_up", 0);
     uint64_t can_lose = admin_get_u64(membership, "can_lose", 0);
-    if (!admin_get_bool(membership, "has_quorum", 2 * up > voters))
+    if (!admin_get_bool(membership, "has_quorum", false))
         fprintf(out, "%" PRIu64 " of %" PRIu64 " voters are up: no quorum\n", up, voters);
     else if (can_lose > 0)
         fprintf(out, "%" PRIu64 " of %" PRIu64 " voters are up; %" PRIu64 " may fail\n", up, voters,

@@ -6,7 +6,6 @@
 
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "base/level.h"
 #include "base/limits.h"
 #include "base/text/units.h"
 #include "fs/job.h"
@@ -90,7 +89,7 @@ static void render_cluster(FILE *out, const msgpack_object *status)
     uint64_t voters = admin_get_u64(m, "voters", 0), up = admin_get_u64(m, "voters_up", 0);
     int size = snprintf(line, sizeof line, "%s, %s; %" PRIu64 " of %" PRIu64 " voters are up",
                         text_of(status, "cluster_id", id), link_text(status, link), up, voters);
-    if (admin_get_bool(m, "has_quorum", 2 * up > voters))
+    if (admin_get_bool(m, "has_quorum", false))
         snprintf(line + size, sizeof line - (size_t)size, ", %" PRIu64 " may fail",
                  admin_get_u64(m, "can_lose", 0));
     else
@@ -142,7 +141,7 @@ static void render_head(FILE *out, const msgpack_object *status)
     fprintf(out, "%s: %s   (paxfsd %s, feature level %" PRIu64 ", pid %" PRIu64 ", up %s)\n",
             text_of(node, "name", name), text_of(status, "health", health),
             text_of(node, "version", version),
-            admin_get_u64(admin_get(status, "membership"), "level", 1),
+            admin_get_u64(admin_get(status, "membership"), "level", 0),
             admin_get_u64(node, "pid", 0), duration_text(admin_get_u64(node, "uptime_s", 0), up));
 }
 
@@ -252,8 +251,7 @@ static void render_backup(FILE *out, const msgpack_object *backup)
 bool render_lacks_undo(const msgpack_object *status)
 {
     const msgpack_object *snapshots = admin_get(status, "snapshots");
-    if (!is_map(snapshots) ||
-        admin_get_u64(admin_get(status, "membership"), "level", 0) < LEVEL_SIXTH ||
+    if (!is_map(snapshots) || admin_get_u64(admin_get(status, "membership"), "version", 0) == 0 ||
         admin_get_bool(admin_get(status, "node"), "arbiter", false))
         return false;
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
@@ -266,9 +264,7 @@ bool render_lacks_undo(const msgpack_object *status)
 static void render_scrub(FILE *out, const msgpack_object *integrity)
 {
     char time[UNITS_TEXT_SIZE], age[TEXT_ROOM], line[2 * TEXT_ROOM];
-    uint64_t time_s = admin_get_u64(integrity, "scrub_end_time_s", UINT64_MAX);
-    if (time_s == UINT64_MAX)
-        return;
+    uint64_t time_s = admin_get_u64(integrity, "scrub_end_time_s", 0);
     snprintf(line, sizeof line, "the last pass ended at %s, %s ago", units_time(time_s, time),
              duration_text(admin_get_u64(integrity, "scrub_end_age_s", 0), age));
     render_line(out, "scrub", time_s ? line : "no pass has ended since the daemon started");

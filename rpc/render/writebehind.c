@@ -17,10 +17,6 @@ static const char *inactive_reason(const msgpack_object *ahead, char out[ADVICE_
 {
     char why[TEXT_ROOM];
     admin_get_text(ahead, "why_not", why, sizeof why, "");
-    if (strcmp(why, "level") == 0)
-        return advice_format(out,
-                             "write-behind needs feature level 4; upgrade all hosts, then run %s",
-                             COMMAND("upgrade finish"));
     if (strcmp(why, "sync") == 0)
         return "the mount has the option sync";
     if (strcmp(why, "reads") == 0)

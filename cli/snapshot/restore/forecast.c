@@ -10,10 +10,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "base/text/complain.h"
 #include "base/text/units.h"
-#include "cli/common/asking.h"
 #include "cli/snapshot/restore/quota_usage.h"
 #include "fs/mirror/execute.h"
 
@@ -64,20 +62,6 @@ static int check_quota(const char *state_dir, struct quota_scope scope, struct q
              excess.bytes ? units_bytes(s->bytes, amount) : amount);
     free(path);
     return -1;
-}
-
-/* Quotas apply to the temporary files unless the daemon accepts FS_GID_RESTORE from this process.
- * Returns 1 if they do, 0 or -1. */
-static int limits_temporaries(const char *state_dir)
-{
-    struct admin_response status;
-    if (!mirror_may_exceed_quotas())
-        return 1;
-    if (asking_call(state_dir, "status", NULL, &status) < 0)
-        return -1;
-    uint64_t level = admin_get_u64(admin_get(&status.result, "membership"), "level", LEVEL_FIRST);
-    admin_response_deinit(&status);
-    return level < LEVEL_TWELFTH;
 }
 
 /* The peak is valid for one order of the steps, so threads need room for the gross growth. */
@@ -146,9 +130,10 @@ static void warn_of_lost_quotas(const struct mirror_plan *p, const char *top)
 int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top,
                           enum forecast_limit limit, struct shortage *shortage)
 {
-    int is_strict = limits_temporaries(state_dir);
-    if (is_strict < 0 || (!is_strict && limit == FORECAST_NOTHING))
-        return is_strict;
+    /* Quotas apply to the temporary files unless the daemon accepts FS_GID_RESTORE. */
+    bool is_strict = !mirror_may_exceed_quotas();
+    if (!is_strict && limit == FORECAST_NOTHING)
+        return 0;
     struct quota_usage *usages = quota_usage_predict(p);
     if (!usages) {
         p->on_error(p->context, "check the quotas of", p->target.entries[0], ENOMEM);

@@ -59,7 +59,7 @@ static int ask_daemon(const char *state_dir, uint64_t ino, struct lock_list *lis
     struct admin_response response;
     struct buffer params = {0};
     pack_map(&params, 2);
-    pack_key_bool(&params, "has_deadline", true);
+    pack_key_bool(&params, "has_deadline", true); /* only the last release's daemon reads it */
     pack_key_u64(&params, "inode", ino);
     int rc = admin_ask(state_dir, "locks_below", &params, -1, 0, &response);
     buffer_deinit(&params);
@@ -81,7 +81,7 @@ static FILE *open_report(const char *mount, const char *name)
     return fopen(path, "re");
 }
 
-/* @line is a row of render_locks(). That public table is all that a released daemon offers to an
+/* @line is a row of render_locks(). That public table is all that the daemon offers to an
  * ordinary user. */
 static int add_line(struct lock_list *list, const char *line)
 {

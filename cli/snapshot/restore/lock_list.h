@@ -3,9 +3,9 @@
  * The list has the held locks, and the silent ones, whose host may return and continue. It omits
  * the flock of a script that runs this command, which is how scripts keep programs away from it.
  *
- * Users without access to the admin socket, and those of an older daemon, read MNT/.paxfs/locks.
- * That file can lack a lock that another host was granted with write-behind in the last few
- * milliseconds, unless this host has made a change since. */
+ * Users without access to the admin socket read MNT/.paxfs/locks. That file can lack a lock that
+ * another host was granted with write-behind in the last few milliseconds, unless this host has
+ * made a change since. */
 #ifndef CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
 #define CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
 

@@ -87,7 +87,7 @@ static void break_lock(const struct search *s, uint64_t ino)
     buffer_deinit(&params);
 }
 
-/* A daemon of version 0.14.1 does not know the attribute, so the lock then counts as held. */
+/* After any other error, the lock counts as held. */
 static bool is_confirmed(int dir)
 {
     return fgetxattr(dir, "paxfs.pid_lock", NULL, 0) >= 0 || errno != ESRCH;

@@ -10,12 +10,9 @@ static int ask(const char *state_dir, uint64_t ino, uint64_t start, uint64_t end
     pack_key_u64(&params, "inode", ino);
     pack_key_u64(&params, "start", start);
     pack_key_u64(&params, "end", end);
-    int rc = admin_ask(state_dir, "restore_room", &params, -1, 0, response);
+    int rc = asking_call(state_dir, "restore_room", &params, response);
     buffer_deinit(&params);
-    if (rc == 0 || response->code == ADMIN_UNKNOWN)
-        return 0;
-    asking_complain(state_dir, response);
-    return -1;
+    return rc < 0 ? -1 : 0;
 }
 
 int room_of_cluster(const char *state_dir, struct cluster_room *room)
@@ -26,9 +23,7 @@ int room_of_cluster(const char *state_dir, struct cluster_room *room)
     const msgpack_object *map = &response.result;
     int64_t limit = (int64_t)admin_get_u64(map, "limit_bytes", 0);
     *room =
-        (struct cluster_room){.is_known = !response.error[0],
-                              .is_limited = limit > 0,
-                              .shares_data = admin_get_bool(map, "shares_data", false),
+        (struct cluster_room){.is_limited = limit > 0,
                               .is_deleting_snapshots = admin_get_u64(map, "deleting", 0) > 0,
                               .available = limit - (int64_t)admin_get_u64(map, "used_bytes", 0),
                               .snapshot_price = (int64_t)admin_get_u64(map, "snapshot_bytes", 0),

@@ -1,7 +1,6 @@
 /* cli/snapshot/restore/room.h: the client of node/quota/restore_room.h.
  *
- * A daemon of an earlier version does not know the request; all figures are then 0. Functions
- * return 0, or -1 after they have printed the error. */
+ * Functions return 0, or -1 after they have printed the error. */
 #ifndef CLI_SNAPSHOT_RESTORE_ROOM_H
 #define CLI_SNAPSHOT_RESTORE_ROOM_H
 
@@ -16,7 +15,7 @@ struct shortage {
 };
 
 struct cluster_room {
-    bool is_known, is_limited, shares_data, is_deleting_snapshots;
+    bool is_limited, is_deleting_snapshots;
     int64_t available; /* including the restore reserve; may be negative */
     int64_t snapshot_price;
     uint64_t snapshot_count;

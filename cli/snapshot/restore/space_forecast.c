@@ -86,9 +86,7 @@ static uint64_t chunks_of(struct mirror_range range)
 
 static void spend_on_range(struct forecast *f, struct mirror_range range, uint64_t per_chunk)
 {
-    uint64_t size = range.end - range.start;
-    per_chunk += f->room.shares_data ? SPACE_FIRST_CLONE : space_of_chunk(MIN(size, CHUNK_SIZE));
-    spend(f, chunks_of(range) * per_chunk, 0);
+    spend(f, chunks_of(range) * (per_chunk + SPACE_FIRST_CLONE), 0);
 }
 
 /* The part of SPACE_FIRST_CLONE that a copy of @file does not need. The source of a scan is a
@@ -97,7 +95,7 @@ static uint64_t find_discount(struct forecast *f, const struct mirror_file *file
 {
     struct file_room room = {0};
     uint64_t tail = file->size % CHUNK_SIZE;
-    if (!f->room.shares_data || f->worker.plan->is_listing || chunks == 0 || f->has_failed)
+    if (f->worker.plan->is_listing || chunks == 0 || f->has_failed)
         return 0;
     f->has_failed = room_of_file(f->state_dir, NODE_INO(file->ino), 0, file->size, &room) < 0;
     bool has_small_tail = tail > 0 && !chunk_is_worth_sharing(tail) && room.references < chunks &&
@@ -266,9 +264,6 @@ int space_forecast_check(const char *state_dir, struct mirror_plan *p, const cha
     struct forecast f = {.state_dir = state_dir, .worker = mirror_worker_of(p)};
     if (room_of_cluster(state_dir, &f.room) < 0)
         return -1;
-    if (!f.room.is_known)
-        complain("warning: the running daemon is too old to check the space for a restore; run %s",
-                 COMMAND("restart"));
     if (has_undo && f.room.snapshot_count >= TREE_SNAPSHOTS_MAX) {
         complain("cannot create the undo snapshot: there are too many snapshots; delete one, or "
                  "use --in-place --no-undo");

@@ -35,7 +35,7 @@ static void pack_entry(struct buffer *b, const char *name, uint64_t fast, uint64
 {
     pack_map(b, 3);
     pack_key_text(b, "name", name);
-    pack_key_u64(b, "errors", errors);
+    pack_key_u64(b, "failures", errors);
     pack_text(b, "buckets");
     pack_array(b, 4);
     pack_u64(b, 0);

@@ -290,11 +290,12 @@ Test(render, the_quorum_line_names_the_event_after_which_a_voter_may_fail)
         size_t size = 0;
         pack_map(&a.packed, 1);
         pack_text(&a.packed, "membership");
-        pack_map(&a.packed, 4);
+        pack_map(&a.packed, 5);
         pack_key_bool(&a.packed, "change_pending", cases[i].is_pending);
         pack_key_u64(&a.packed, "voters", cases[i].voters);
         pack_key_u64(&a.packed, "voters_up", cases[i].up);
         pack_key_u64(&a.packed, "can_lose", cases[i].can_lose);
+        pack_key_bool(&a.packed, "has_quorum", 2 * cases[i].up > cases[i].voters);
         FILE *out = open_memstream(&text, &size);
         render_quorum(out, answer_open(&a));
         fclose(out);
@@ -323,7 +324,10 @@ Test(render, versions_are_said_of_hosts_that_are_down_too_if_they_are_known)
     } members[] = {{"n1", "2", true}, {"n2", "1", true}, {"n3", "2", false}, {"n4", NULL, false}};
     struct answer a = {0};
     char *text = NULL;
+    pack_map(&a.packed, 2);
+    pack_text(&a.packed, "membership");
     pack_map(&a.packed, 1);
+    pack_key_u64(&a.packed, "level", 7);
     pack_text(&a.packed, "members");
     pack_array(&a.packed, ARRAY_COUNT(members));
     for (size_t i = 0; i < ARRAY_COUNT(members); i++) {
@@ -338,7 +342,7 @@ Test(render, versions_are_said_of_hosts_that_are_down_too_if_they_are_known)
     render_versions(out, answer_open(&a));
     fclose(out);
     cr_expect_str_eq(text,
-                     "paxfs 2 on n1, n3 (down); 1 on n2; unknown on n4 (down); feature level 1\n");
+                     "paxfs 2 on n1, n3 (down); 1 on n2; unknown on n4 (down); feature level 7\n");
     free(text);
     answer_close(&a);
 }
