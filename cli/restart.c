@@ -16,6 +16,7 @@
 #include "cli/common/can_stop.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
+#include "cli/common/old_cluster.h"
 #include "cli/common/report.h"
 #include "cli/common/usage.h"
 #include "mount-helper/daemon.h"
@@ -37,6 +38,7 @@ static const char usage[] =
     "calls block until the new daemon is ready. The command then waits up to 60 s, or SECONDS,\n"
     "until the host has a quorum and has caught up. If the host did not work before the restart\n"
     "either, it only prints a warning.\n"
+    "The command refuses if the cluster is too old to be upgraded one host at a time.\n"
     "exit 0 restarted, 1 the restart failed, 2 restarted, but the host does not work again yet,\n"
     "or the mount could not be kept\n";
 
@@ -69,12 +71,26 @@ static pid_t await_next(const char *state_dir, pid_t previous)
     return 0;
 }
 
+/* Returns false after printing an error. */
+static bool may_restart(const char *state_dir)
+{
+    struct admin_response status;
+    if (asking_call(state_dir, "status", nullptr, &status) < 0)
+        return false;
+    bool is_old = old_cluster_is_running(&status.result);
+    admin_response_deinit(&status);
+    if (is_old)
+        complain("%s: the daemon was not restarted: %s", asking_command(),
+                 old_cluster_advise((char[ADVICE_SIZE]){}));
+    return !is_old;
+}
+
 /* The holder starts the next daemon, so this does not depend on systemd. */
 int restart_daemon(const char *state_dir)
 {
     struct admin_response response;
     pid_t pid = daemon_asked_pid(state_dir);
-    if (next_daemon_is_broken(daemon_holder(pid)))
+    if (next_daemon_is_broken(daemon_holder(pid)) || !may_restart(state_dir))
         return 0;
     if (asking_call(state_dir, "restart", NULL, &response) < 0)
         return 0;
@@ -82,15 +98,13 @@ int restart_daemon(const char *state_dir)
     return await_next(state_dir, pid);
 }
 
-/* Whether the daemon serves a mount that a previous daemon has served too. Versions up to 0.14.1 do
- * not report that. */
+/* Whether the daemon serves a mount that a previous daemon has served too. */
 static bool has_kept_mount(const char *state_dir)
 {
     struct admin_response response;
     if (daemon_status(state_dir, &response) < 0)
         return true;
-    const msgpack_object *mount = admin_get(&response.result, "mount");
-    bool is_kept = admin_get(mount, "dir") && admin_get_bool(mount, "taken_over", true);
+    bool is_kept = admin_get_bool(admin_get(&response.result, "mount"), "taken_over", false);
     admin_response_deinit(&response);
     return is_kept;
 }
@@ -117,7 +131,7 @@ static bool restart_with_holder(const char *state_dir, bool *is_mount_kept)
     if (pid == 0)
         return false;
     printf("restarted: paxfsd now has pid %d\n", (int)pid);
-    if (is_service && !service_is_up(&service)) /* started manually or by an older version */
+    if (is_service && !service_is_up(&service)) /* started manually */
         advice_print(stdout,
                      "systemd does not manage this daemon yet; it will after the next boot, or "
                      "after %s, then %s",

@@ -12,6 +12,7 @@
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
+#include "cli/common/old_cluster.h"
 #include "cli/common/usage.h"
 #include "rpc/admin.h"
 #include "rpc/render/render.h"
@@ -30,6 +31,10 @@ static int finish(const char *state_dir)
         return EXIT_FAILED;
     uint64_t level = admin_get_u64(&response.result, "level", 0);
     admin_response_deinit(&response);
+    if (level < LEVEL_FLOOR) {
+        complain("upgrade finish: %s", old_cluster_advise((char[ADVICE_SIZE]){}));
+        return EXIT_FAILED;
+    }
     if (level < level_known()) {
         complain("upgrade finish: the cluster remains at feature level %" PRIu64
                  ", because this host's daemon is older than the installed " PAXFS_VERSION
@@ -44,14 +49,22 @@ static int finish(const char *state_dir)
 static void print_versions(FILE *out, const msgpack_object *status)
 {
     char running[64];
-    uint64_t level = admin_get_u64(admin_get(status, "membership"), "level", LEVEL_FIRST);
+    uint64_t level = admin_get_u64(admin_get(status, "membership"), "level", 0);
     admin_get_text(admin_get(status, "node"), "version", running, sizeof running, PAXFS_VERSION);
     render_versions(out, status);
+    if (old_cluster_is_running(status)) {
+        advice_print(out, "%s", old_cluster_advise((char[ADVICE_SIZE]){}));
+        return;
+    }
     if (strcmp(running, PAXFS_VERSION) != 0)
         advice_print(out,
                      "this host has " PAXFS_VERSION " installed, but its daemon still runs version "
-                                                    "%s; run %s or, if that fails, %s, then %s",
-                     running, COMMAND("restart"), COMMAND("stop"), COMMAND("start"));
+                     "%s; run %s",
+                     running, COMMAND("restart"));
+    if (level < LEVEL_FLOOR) { /* the status explains why the host has not reached the floor */
+        render_reasons(out, status);
+        return;
+    }
     if (level >= level_known())
         return;
     advice_set_arbiter(admin_get_bool(admin_get(status, "node"), "arbiter", false));

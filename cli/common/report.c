@@ -76,10 +76,9 @@ static void print_no_daemon(const char *state_dir)
     print_packed(stdout, &b, print_json);
 }
 
-/* Before version 0.12.0, the key is missing, and the verdict ignores the mount. */
 bool report_is_participating(const msgpack_object *status)
 {
-    return admin_get_bool(status, "participating", render_status_exit(status) != STATUS_NOT_WORKING);
+    return admin_get_bool(status, "participating", false);
 }
 
 static int ask_status(const char *state_dir, bool json, bool can_stop)
@@ -119,8 +118,8 @@ int report_verify(const char *state_dir, bool json)
     return VERIFY_NO_ANSWER;
 }
 
-/* Does a majority answer, has this host read in the log that it is a member, and does nobody who is
- * up have yet to vote? */
+/* Does a majority answer, has this host read in the log that it is a member, has any migration
+ * ended, and does nobody who is up have yet to vote? */
 static bool is_settled(const msgpack_object *status)
 {
     char name[MEMBER_NAME_MAX + 1];
@@ -131,11 +130,12 @@ static bool is_settled(const msgpack_object *status)
     if (admin_get_u64(membership, "version", 0) == 0 || !render_has_member(status, name) ||
         2 * admin_get_u64(membership, "voters_up", 0) <= voters ||
         admin_get_bool(membership, "is_proving", false) ||
-        admin_get_bool(membership, "change_pending", false))
+        admin_get_bool(membership, "change_pending", false) ||
+        asking_has_reason(status, "migrating"))
         return false;
     /* A daemon that has just started may not have connected to all running voters yet. */
     if (admin_get_u64(membership, "voters_up", 0) < voters &&
-        admin_get_u64(admin_get(status, "node"), "uptime_s", CONNECT_S) < CONNECT_S)
+        admin_get_u64(admin_get(status, "node"), "uptime_s", 0) < CONNECT_S)
         return false;
     for (uint32_t i = 0; i < members->size; i++) {
         const msgpack_object *m = &members->ptr[i];

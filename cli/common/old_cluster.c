@@ -1,0 +1,32 @@
+#include "cli/common/old_cluster.h"
+
+#include <string.h>
+
+#include "base/level.h"
+#include "cli/common/asking.h"
+
+#define FLOOR_RELEASE "1.1.0" /* the first release with LEVEL_FLOOR */
+
+bool old_cluster_is_running(const msgpack_object *status)
+{
+    char version[64];
+    const msgpack_object *membership = admin_get(status, "membership");
+    if (asking_has_reason(status, "migrating"))
+        return false;
+    if (admin_get_u64(membership, "version", 0) != 0)
+        return admin_get_u64(membership, "level", 0) < LEVEL_FLOOR;
+    /* A host that is still founding or joining its cluster does not know the feature level. */
+    admin_get_text(admin_get(status, "node"), "version", version, sizeof version, "");
+    return strverscmp(version, FLOOR_RELEASE) < 0;
+}
+
+const char *old_cluster_advise(char out[ADVICE_SIZE])
+{
+    return advice_format(
+        out,
+        "the cluster is below feature level %d, so a host that starts the installed version would "
+        "leave it. Either stop all hosts with %s, install this version on each, and start all "
+        "hosts with %s; or first upgrade all hosts to " FLOOR_RELEASE
+        ", and let the feature level rise",
+        LEVEL_FLOOR, COMMAND("stop"), COMMAND("start"));
+}
