@@ -9,11 +9,11 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "mount-helper/holder/holding.h"
 #include "node/node.h"
 #include "node/report/mounted.h"
+#include "node/takeover_floor.h"
 #include "node/writebehind/writebehind.h"
 
 #define MOUNTS "/proc/self/mounts"
@@ -57,7 +57,8 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->uring_probe = m->uring_probe;
     e->is_relaxed = m->is_relaxed;
     e->is_parallel = m->is_parallel;
-    e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
+    e->layout = TAKEOVER_LAYOUT | (m->is_buffered ? TAKEOVER_IS_BUFFERED : 0);
+    takeover_floor_mark(e);
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     if (m->is_relaxed) /* its early changes can outlast the mount */
         holding_stay();
@@ -77,8 +78,6 @@ void mounts_tick(void *node)
 {
     struct node *n = node;
     host_note_quorum(&n->host);
-    if (n->host.membership.level < LEVEL_THIRD)
-        return;
     bool is_first = n->mounts <= 0; /* poll() reports only the changes after open() */
     if (is_first)
         n->mounts = open(MOUNTS, O_RDONLY | O_CLOEXEC);
@@ -91,9 +90,6 @@ void mounts_tick(void *node)
 static int start_frontend(struct node *n, const struct mounting *m)
 {
     struct host *h = &n->host;
-    if (m->request && h->takeover)
-        h->takeover->has_current_services = true;
-    bool is_current = !h->takeover || h->takeover->has_current_services;
     struct frontend_config config = {
         .store = h->store,
         .layer = writebehind_buffer(h->writebehind),
@@ -106,16 +102,13 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .fallback_ns = m->fallback_ns,
         .kept_fallback = h->takeover ? &h->takeover->fallback : NULL,
         .lock_policy = &h->mount.lock_policy,
-        .service_rules = is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
         .name_probe = m->name_probe,
         .uring_probe = m->uring_probe,
         .workers = FUSE_WORKERS,
         .kept = h->takeover ? &h->takeover->kept : NULL,
-        .layout = h->takeover ? &h->takeover->layout : NULL,
         .held = h->takeover ? h->takeover->held : NULL,
         .more_held = h->takeover ? h->takeover->more_held : NULL,
         .truncations = h->takeover ? &h->takeover->truncations : NULL,
-        .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
         .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
         .open_files = h->takeover ? &h->takeover->open_files : NULL,
         .current_pages = h->takeover ? h->takeover->current_pages : NULL,
@@ -165,10 +158,10 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 6);
+    /* The mount helper of the last release requires this confirmation of its options. */
+    pack_map(&result, 5);
     pack_key_bool(&result, "buffered", m->is_buffered);
     pack_key_bool(&result, "relaxed", m->is_relaxed);
-    pack_key_bool(&result, "relaxed_inactive", host_awaits_level_for_relaxed(&n->host));
     pack_key_bool(&result, "parallel", m->is_parallel);
     pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);
@@ -189,8 +182,7 @@ int mounts_resume(struct node *n, int fd)
                          .read_only = e->mount.read_only,
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
-                         .is_buffered =
-                             (e->layout & ~TAKEOVER_HAS_SQLITE) == TAKEOVER_LAYOUT_BUFFERED,
+                         .is_buffered = e->layout & TAKEOVER_IS_BUFFERED,
                          .is_relaxed = e->is_relaxed,
                          .is_parallel = e->is_parallel,
                          .fallback_ns = e->fallback.after_ns,

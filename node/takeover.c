@@ -7,9 +7,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/fuse/frontend_device.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "node/host/takeover_progress.h"
+#include "node/takeover_floor.h"
 #include "node/writebehind/writebehind.h"
 
 /* A change for which the kernel must be notified once the mount is served. */
@@ -30,6 +34,14 @@ static void open_hints(struct takeover_hints *hints)
     atomic_store(&hints->layout, TAKEOVER_HINTS_LAYOUT);
 }
 
+/* Commands overlook such a holder between two daemons, and may then abort its mount. */
+static void check_holder_lock(const char *state_dir)
+{
+    if (holding_is_there() && holder_lock_owner(state_dir) == 0)
+        log_event(LOG_WARN, "event=holder_without_lock what_to_do=\"run %s, then %s\"",
+                  ESCAPED_IN_QUOTES(COMMAND("stop")), ESCAPED_IN_QUOTES(COMMAND("start")));
+}
+
 void takeover_open(struct node *n, const struct held *held)
 {
     struct takeover_state *e = n->host.takeover;
@@ -38,13 +50,13 @@ void takeover_open(struct node *n, const struct held *held)
     n->heritage.device = -1;
     if (!e)
         return;
+    check_holder_lock(n->host.state_dir);
     if (device >= 0 && !device_is_connected(device)) { /* unmounted while no daemon was running */
         close(device);
         holding_drop();
         device = -1;
     }
-    uint64_t layout = e->layout & ~TAKEOVER_HAS_SQLITE;
-    bool is_known = layout == TAKEOVER_LAYOUT || layout == TAKEOVER_LAYOUT_BUFFERED;
+    bool is_known = (e->layout & ~TAKEOVER_FLAGS) == TAKEOVER_LAYOUT;
     bool is_ours = is_known && e->node_id == n->host.config.node_id;
     if (device >= 0 && !is_ours) {
         close(device);
@@ -122,18 +134,6 @@ static void notify_missed(struct node *n)
     }
 }
 
-static void inherit_streams(struct node *n)
-{
-    struct writebehind *w = n->host.writebehind;
-    _Atomic uint64_t *cores = n->host.takeover->kept.cores;
-    for (size_t i = 0; i < KEPT_CORES_MAX; i++) {
-        if (cores[i])
-            streams_fail_core(writebehind_streams(w), cores[i]);
-        cores[i] = 0;
-    }
-    writebehind_inherit_streams(w, n->heritage.device >= 0);
-}
-
 void takeover_resume(struct node *n)
 {
     struct host *h = &n->host;
@@ -141,6 +141,8 @@ void takeover_resume(struct node *n)
     if (!e)
         return;
     page_check_tick(&n->page_check);
+    if (n->heritage.device >= 0 && !takeover_floor_admit(e, h->membership.level))
+        takeover_progress_abandon(h, -EPROTONOSUPPORT);
     /* A host that lost its log rejoins under a new node ID, which owns none of the locks. A mount
      * keeps the previous ID until its resent changes have failed, so no later daemon runs them. */
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
@@ -149,7 +151,7 @@ void takeover_resume(struct node *n)
     else if (!is_same && streams_next(writebehind_streams(h->writebehind), 0))
         takeover_progress_abandon(h, -ENOTRECOVERABLE); /* the buffer may have been written */
     h->has_session = clients_keep(&h->clients, &e->session, is_same);
-    inherit_streams(n);
+    writebehind_inherit_streams(h->writebehind, n->heritage.device >= 0);
     if (n->heritage.device < 0)
         return;
     int rc = snapshots_find_orphans(h);

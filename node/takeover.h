@@ -11,9 +11,9 @@
  * 3. Once all threads run, and before the core can decide anything, takeover_resume() serves the
  *    mount again and sends the notifications.
  *
- * If the kernel cannot resend requests, the FUSE_INIT replies do not agree, or a write could be
- * executed twice, the old mount is ended and the filesystem is mounted again. Call before the loop
- * runs, or on the loop. */
+ * If the kernel cannot resend requests, the FUSE_INIT replies do not agree, a write could be
+ * executed twice, or the mount is from below the floor (node/takeover_floor.h), the old mount is
+ * ended and the filesystem is mounted again. Call before the loop runs, or on the loop. */
 #ifndef NODE_TAKEOVER_H
 #define NODE_TAKEOVER_H
 
@@ -21,8 +21,9 @@
 #include "node/node.h"
 
 void takeover_open(struct node *n, const struct held *held);
-/* Appends the previous daemon's unsynced votes to @wal (state/wal/wal_mirror.h). Call before the log
- * is read and the next incarnation begins. Waits while the disk is full. Returns 0 or -errno. */
+/* Appends the previous daemon's unsynced votes to @wal (state/wal/wal_mirror.h). Call before the
+ * log is read and the next incarnation begins. Waits while the disk is full. Returns 0 or -errno.
+ */
 int takeover_restore_votes(struct node *n, struct wal *wal, char *error, size_t error_size);
 /* Updates whether this daemon's unsynced votes would survive its crash. Every tick; @node: a struct
  * node. */

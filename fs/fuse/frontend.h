@@ -123,11 +123,9 @@ struct frontend_config {
     int fuse_fd;                   /* /dev/fuse, mounted already; the frontend closes it, always */
     struct takeover_mount
         *kept; /* what the next daemon is to know of the mount; NULL: there will be none */
-    _Atomic uint64_t *layout; /* receives TAKEOVER_HAS_SQLITE; NULL without `kept` */
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
     struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
     struct pages_truncations *truncations; /* NULL without `kept` */
-    struct shrunk_files *shrunk_files;     /* NULL without `kept` */
     struct sqlite_memory *sqlite;          /* NULL without `kept` */
     struct open_files_memory *open_files;  /* NULL without `kept` */
     struct current_pages *current_pages;   /* one for each held outcome; NULL without `kept` */
@@ -144,7 +142,6 @@ struct frontend_config {
     uint64_t fallback_ns;   /* reads are stale after this long without a quorum; 0: never */
     struct takeover_fallback *kept_fallback; /* NULL without `kept` */
     struct lock_policy *lock_policy; /* for new locks; NULL: each fences its service */
-    enum service_rules service_rules;
     enum name_probe name_probe;
     enum uring_probe uring_probe;
     uint32_t workers;

@@ -120,7 +120,6 @@ struct call {
             bool cancelling;
             bool awaits_local; /* it is queued only on this host (fs/fuse/sqlite/) */
             bool is_memorys; /* refused while another host has it (fs/fuse/locks/host_memory.h) */
-            uint64_t log;    /* the file that is written under it; 0: none */
             bool is_repeat;  /* a former daemon asked for it too */
             void (*abandoned)(struct call *c, uint64_t epoch); /* answered early: nobody waits */
         } lock;

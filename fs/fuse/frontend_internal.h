@@ -9,7 +9,6 @@
 #include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/renamed_dirs.h"
-#include "fs/fuse/cache/shrunk_files.h"
 #include "fs/fuse/cache/work_pool.h"
 #include "fs/fuse/frontend.h"
 #include "fs/fuse/tables/inode_refs.h"
@@ -87,7 +86,6 @@ struct dropper {
 struct caches {
     struct kcache *names;
     struct page_table *pages;
-    struct shrunk_files *shrunk; /* that of the config, if it has one */
     struct dropper dropper;
     struct overlaps overlaps;
     struct lookups *lookups;

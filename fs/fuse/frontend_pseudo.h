@@ -5,8 +5,8 @@
  * no listing: whoever copies, searches or deletes all that is in the mount does not meet it. The
  * node makes a file's text when it is opened, and that descriptor reads that text.
  *
- * Where the state has such a name already, made by an older version, that is what the name stands
- * for, until it is renamed or deleted. */
+ * If the store has a real entry of that name, the name stands for that entry, until it is renamed
+ * or deleted. */
 #ifndef FS_FRONTEND_PSEUDO_H
 #define FS_FRONTEND_PSEUDO_H
 

@@ -13,6 +13,7 @@
 #include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/service.h"
+#include "fs/mark.h"
 
 /* The size that stdio and others take for their buffers: large, for fewer requests, but below
  * malloc's threshold for mapping. */
@@ -189,14 +190,6 @@ static unsigned facts_of_mount(const struct frontend *f)
            (f->kernel.guards_uring ? KERNEL_LOSES_OFFSET : 0);
 }
 
-static unsigned facts_of_table(const struct shrunk_files *t, uint64_t ino)
-{
-    uint64_t now_ns = clock_now_ns();
-    if (!shrunk_files_has(t, ino, now_ns))
-        return 0;
-    return shrunk_files_is_log(t, ino, now_ns) ? FILE_IS_LOG : FILE_HAS_SHRUNK;
-}
-
 static unsigned facts_of_file(struct frontend *f, const struct fs_attr *attr)
 {
     /* The store's time stops while the cluster is idle, and this host's clock may be behind. */
@@ -204,8 +197,7 @@ static unsigned facts_of_file(struct frontend *f, const struct fs_attr *attr)
     enum mark_kind mark = mark_kind_at(attr->mark, MAX(store_ns, wall_ns));
     return (attr->size == 0 ? FILE_IS_EMPTY : 0) | (mark == MARK_LOG ? FILE_IS_LOG : 0) |
            (mark == MARK_SHRUNK ? FILE_HAS_SHRUNK : 0) |
-           (refused_pages_exist(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0) |
-           facts_of_table(f->caches.shrunk, attr->ino);
+           (refused_pages_exist(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0);
 }
 
 enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts)
@@ -223,9 +215,8 @@ enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_fact
 
 uint16_t opener_service(fuse_req_t fuse, int flags)
 {
-    const struct frontend *f = fuse_req_userdata(fuse);
     pid_t thread = (flags & O_ACCMODE) == O_RDWR ? fuse_req_ctx(fuse)->pid : 0;
-    return service_of_thread(thread, f->config.service_rules).number;
+    return service_of_thread(thread).number;
 }
 
 bool frontend_is_inherited(struct frontend *f, uint64_t ino)

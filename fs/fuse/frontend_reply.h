@@ -46,7 +46,6 @@ bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *
 /* The kernel may have got @ino from a previous daemon. */
 bool frontend_is_inherited(struct frontend *f, uint64_t ino);
 
-/* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
 enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
 
 /* It was opened with O_SYNC or O_DSYNC, which the kernel tells with writes alone. */
@@ -55,7 +54,6 @@ static inline bool handle_is_synced(uint64_t handle)
     return handle & HANDLE_SYNCED;
 }
 
-/* It was opened for writing, unless one of those versions has opened it. */
 static inline bool handle_is_writable(uint64_t handle)
 {
     return handle & HANDLE_WRITABLE;

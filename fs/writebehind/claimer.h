@@ -32,7 +32,7 @@
 enum {
     /* Changes in the log at a time. Each takes a sequence number of the session. */
     CLAIMER_WINDOW = SESSION_OPEN_MAX / 2,
-    /* The longest queue. Only one that is inherited from version 0.3.0 exceeds the window. */
+    /* The longest queue. Only a saved queue (saved.h) can exceed the window. */
     CLAIMER_QUEUE_MAX = TERM_UNAPPLIED_MAX,
     CLAIMER_EFFECTS_MAX = 6,
     CLAIMER_DIRECTORIES = 64,     /* directories whose recent use is tracked */

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/dirent.h"
 #include "fs/store/inode.h"
@@ -87,8 +86,7 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
         if (ino == 0)
             continue;
         int rc = claims_place(s, txn, ino, &place);
-        bool has_source = c->op == FS_RENAME && d.is_claimed && /* then the target needs a claim */
-                          s->membership.level >= LEVEL_FILE_CLAIMS;
+        bool has_source = c->op == FS_RENAME && d.is_claimed; /* then the target needs a claim */
         d.is_claimed &= rc == 0 && place.term == generation;
         d.inodes.inos[2 * i] = ino;
         d.inodes.inos[2 * i + 1] = rc ? 0 : place.dir;

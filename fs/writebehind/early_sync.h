@@ -1,8 +1,8 @@
 /* fs/writebehind/early_sync.h: replying to fsync before the changes are decided and applied.
  *
- * A change survives a power cut of all hosts once its slot is chosen (consensus/witness.h). So from
- * LEVEL_FIFTH on, fsync asks one majority to sync, and returns when that majority has reported. The
- * other hosts, the decision and the store continue to work in batches.
+ * A change survives a power cut of all hosts once its slot is chosen (consensus/witness.h). So
+ * fsync asks one majority to sync, and returns when that majority has reported. The other hosts,
+ * the decision and the store continue to work in batches.
  *
  * That majority includes this host and the leader. If one of their disks is slow, the decision of
  * another majority comes first, but only after the batching delay. The host then asks all members

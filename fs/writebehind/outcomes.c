@@ -22,7 +22,7 @@ void outcomes_free(struct outcomes *a)
 /* ---- records ----
  *
  * The value is an encoded outcome. The position is in its field `from`, which no buffered change
- * uses, so version 0.3.0 has the same format. */
+ * uses. */
 
 int outcomes_keep(struct outcomes *a, MDB_txn *txn, const struct stored_outcome *entry)
 {

@@ -20,7 +20,7 @@
 
 struct stored_outcome {
     uint64_t call;
-    uint64_t position; /* 0: stored by version 0.3.0, which confirmed every change immediately */
+    uint64_t position;
     struct fs_outcome outcome;
 };
 

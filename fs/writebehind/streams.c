@@ -354,16 +354,6 @@ int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle)
     return 0;
 }
 
-void streams_fail_core(struct streams *s, uint64_t handle)
-{
-    LOCK_UNTIL_RETURN(s);
-    struct stream *t = find(s, handle);
-    t = t ? t : add(s, handle, 0, true);
-    if (t)
-        t->error = EIO;
-    update_flags(s);
-}
-
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
                          uint64_t slot, bool is_fenced)
 {

@@ -61,7 +61,7 @@ struct stream_buffer {
     uint16_t service;
 };
 
-/* All zeros is the initial state. A change must also change TAKEOVER_LAYOUT_BUFFERED. */
+/* All zeros is the initial state. A change must also change TAKEOVER_LAYOUT. */
 struct streams_memory {
     _Atomic uint64_t last; /* the number of the latest buffer */
     struct stream streams[STREAM_ENTRIES_MAX];
@@ -118,15 +118,13 @@ int streams_file_error(struct streams *s, uint64_t ino);
  * only the first descriptor that asks fails, as after a failed writeback on Linux. The writer has
  * then given up its locks, and the next instance of its service must be able to run. */
 int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle);
-/* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
-void streams_fail_core(struct streams *s, uint64_t handle);
 /* A late change of @ino was refused in @slot. The descriptors of the file up to the handle number
  * @last_handle fail from now on. @is_fenced: the cause is a fence of its service or host. Returns
  * false if the table is full. */
 bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
                          uint64_t slot, bool is_fenced);
-/* Neither this host nor any of its services is fenced in @slot. After a crash, that slot can precede
- * the refusals. */
+/* Neither this host nor any of its services is fenced in @slot. After a crash, that slot can
+ * precede the refusals. */
 void streams_on_unfenced(struct streams *s, uint64_t slot);
 /* That change was a write. */
 void streams_on_late_write_refused(struct streams *s, uint64_t ino);

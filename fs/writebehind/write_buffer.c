@@ -124,7 +124,7 @@ static int read_extent(const struct write_buffer *b, MDB_txn *txn,
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     memcpy(extent, value.mv_data, MIN(value.mv_size, sizeof *extent));
-    /* Version 0.3.0 replied to every change immediately. */
+    /* In a saved queue without that field, the call of every change has returned. */
     if (value.mv_size <= offsetof(struct write_buffer_extent, confirmed))
         extent->confirmed = extent->last;
     return 0;
@@ -544,10 +544,8 @@ bool write_buffer_find_outcome(const struct write_buffer *b, uint64_t call,
     if (!entry)
         return false;
     *outcome = entry->outcome;
-    *position = (struct barrier_position){0, 0};
-    if (entry->position)
-        *position = (struct barrier_position){(entry->position - 1) / TERM_CHANGES_MAX,
-                                              (entry->position - 1) % TERM_CHANGES_MAX + 1};
+    *position = (struct barrier_position){(entry->position - 1) / TERM_CHANGES_MAX,
+                                          (entry->position - 1) % TERM_CHANGES_MAX + 1};
     return true;
 }
 

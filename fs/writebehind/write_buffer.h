@@ -27,8 +27,8 @@ int write_buffer_save(struct write_buffer *b);
 
 /* ---- state ---- */
 
-/* Stored in the buffer as it is. Version 0.3.0 stored the first four fields only, and versions up
- * to 1.0.0 the first seven. */
+/* Stored in the buffer as it is. A saved queue may lack the last fields, so add new ones at the
+ * end. */
 struct write_buffer_extent {
     uint64_t generation;
     uint64_t first, last; /* the changes in the buffer; first > last: none */

@@ -87,7 +87,7 @@ void driver_free(struct driver *d)
 
 /* ---- performing effects ---- */
 
-/* A write-behind change, at a level at which its author ends a delay when it has to. */
+/* A write-behind change, whose author ends a delay when it has to. */
 static bool is_reported(const struct driver *d, const struct command *command)
 {
     return d->config.is_reported && d->config.is_reported(d->config.context, command);

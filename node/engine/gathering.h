@@ -9,9 +9,8 @@
  *   No wait   This host's synchronous commands and removals; claims, membership and the like.
  *   A tick    Other hosts' removals, and their changes that a program here could notice without
  *             making a call, as through a mapping. The first few after a pause do not wait.
- *   Seconds   All other changes, including this host's confirmed write-behind changes. From feature
- *             level 15 on, so do a long series of write-behind removals of small files, and the
- *             FS_FORGET that follows them.
+ *   Seconds   All other changes, including this host's confirmed write-behind changes. So do a long
+ *             series of write-behind removals of small files, and the FS_FORGET that follows them.
  *
  * A host also applies whatever another host reports as applied, so that none appears to lag.
  *

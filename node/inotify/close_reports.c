@@ -119,7 +119,7 @@ static void submit(struct close_reports *r, struct host *h)
 static bool may_report(const struct host *h)
 {
     return h->driver && h->stop_phase == STOP_NOT && !h->has_left && !h->is_quarantined &&
-           h->membership.level >= LEVEL_CLOSE_EVENTS &&
+           h->membership.level >= LEVEL_FLOOR &&
            membership_seat(&h->membership, h->config.node_id) < MEMBERS_MAX;
 }
 

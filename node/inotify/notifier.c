@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/note.h"
 #include "base/privileges.h"
@@ -23,15 +22,12 @@ uint64_t notifier_init(struct notifier *n, struct host *h)
     return n->is_on ? PRIVILEGE(CAP_DAC_OVERRIDE) | PRIVILEGE(CAP_FOWNER) : 0;
 }
 
-/* Returns one word, or NULL if the thread may run. A daemon that cannot reach feature level 6 would
- * execute a resent call of the replayer. */
+/* Returns one word, or NULL if the thread may run. */
 static const char *obstacle(const struct notifier *n)
 {
     const struct host *h = n->thread.host;
     if (!n->is_on)
         return "off";
-    if (h->membership.level < LEVEL_SIXTH)
-        return "level";
     if (geteuid() != 0)
         return "user";
     if (!n->is_privileged)
@@ -41,8 +37,7 @@ static const char *obstacle(const struct notifier *n)
 
 static bool has_started(const struct notifier *n)
 {
-    return atomic_load(&n->thread.is_running) &&
-           (n->closes.is_in_audience || n->host->membership.level < LEVEL_CLOSE_EVENTS);
+    return atomic_load(&n->thread.is_running) && n->closes.is_in_audience;
 }
 
 /* Returns one word, or "" if events are being raised. Sets *@error to an errno for "failed". */
@@ -127,17 +122,11 @@ static void reply(const struct notifier *n, struct admin_request *r)
 void notifier_on_request(void *notifier, struct admin_request *r, const msgpack_object *params)
 {
     struct notifier *n = notifier;
-    uint32_t level = n->thread.host->membership.level;
     char set[8], error[PATH_MAX + 128] = "";
     admin_get_text(params, "set", set, sizeof set, "");
     bool on = strcmp(set, "on") == 0;
     int rc;
-    if (on && level < LEVEL_SIXTH)
-        (void)snprintf(error, sizeof error,
-                       "notify: the cluster is at feature level %u, and this command needs feature "
-                       "level %u; upgrade all hosts, then run %s",
-                       level, LEVEL_SIXTH, COMMAND("upgrade finish"));
-    else if (on && geteuid() != 0)
+    if (on && geteuid() != 0)
         (void)snprintf(error, sizeof error,
                        "notify: this daemon does not run as root, so it cannot raise inotify "
                        "events; run the daemon as root, or use paxfs watch");

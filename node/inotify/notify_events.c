@@ -8,8 +8,8 @@
  * IN_MODIFY and wait for IN_CLOSE_WRITE or IN_ATTRIB. */
 #define WRITTEN (REPLAY_MODIFY | REPLAY_ATTRIB)
 
-/* An existing inode has received the name @name. Even a rename raises IN_CREATE: scripts for
- * earlier versions wait for it, and Python's watchdog adds no watch after an IN_MOVED_TO without a
+/* An existing inode has received the name @name. Even a rename raises IN_CREATE: existing
+ * scripts wait for it, and Python's watchdog adds no watch after an IN_MOVED_TO without a
  * matching cookie. Such scripts also wait for IN_MODIFY, after which a file looks finished only
  * with IN_CLOSE_WRITE. */
 static void add_arrival(struct notify_queue *q, uint64_t ino, uint32_t type,

@@ -94,7 +94,6 @@ bool buffer_inquiry_must_wait(struct buffer_inquiry *q, uint64_t node, uint64_t 
     return true;
 }
 
-/* Versions up to 0.14.2 do not report the age, and so count as having no buffers. */
 static uint64_t read_age_ms(const void *bytes, uint32_t size)
 {
     uint64_t age_ms = 0;

@@ -1,10 +1,9 @@
 /* node/writebehind/losses.h: records write-behind losses and keeps them visible until an
  * administrator acknowledges them.
  *
- * A loss is first written to the file STATE/losses, which needs no majority. From LEVEL_FOURTH on,
- * the host then copies it to the replicated list (fs/store/read/loss_list.h) and closes the local
- * entry. Each host reports the open entries of both lists. Below that feature level, only the host
- * that lost the changes can report and acknowledge the loss.
+ * A loss is first written to the file STATE/losses, which needs no majority. The host then copies
+ * it to the replicated list (fs/store/read/loss_list.h) and closes the local entry. Each host
+ * reports the open entries of both lists.
  *
  * Closed entries stay in the file, so a generation that is reported again after a restart of the
  * daemon is counted once. Loop thread, except where noted. */

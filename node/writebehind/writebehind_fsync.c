@@ -2,11 +2,9 @@
  * (fs/writebehind/early_sync.h). */
 #include "node/writebehind/writebehind_internal.h"
 
-#include "base/level.h"
-
 bool writebehind_syncs_early(struct writebehind *w)
 {
-    return store_level(w->edges.store) >= LEVEL_FIFTH && !early_sync_is_paused(&w->early_sync);
+    return !early_sync_is_paused(&w->early_sync);
 }
 
 bool writebehind_awaits_chosen(struct writebehind *w, const struct request *r)

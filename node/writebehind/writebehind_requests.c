@@ -14,7 +14,6 @@
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/fault.h"
-#include "base/level.h"
 #include "fs/doubted_sizes.h"
 #include "fs/store/inode.h"
 #include "fs/writebehind/dependencies.h"
@@ -294,10 +293,8 @@ static struct step begin_synchronous(struct writebehind *w, struct request *r,
                                      const struct dependencies *d)
 {
     r->passing.barrier = claimer_begin(&w->claimer, &r->passing.synchronous, &d->inodes);
-    bool skips_claim = d->is_claim_useless && store_level(w->edges.store) >= LEVEL_NINTH;
-    r->passing.dir = skips_claim ? 0 : d->dir;
-    bool claims_files = store_level(w->edges.store) >= LEVEL_FILE_CLAIMS;
-    r->passing.file = claims_files && d->dir && !r->is_durable ? d->file : 0;
+    r->passing.dir = d->is_claim_useless ? 0 : d->dir;
+    r->passing.file = d->dir && !r->is_durable ? d->file : 0;
     return r->append.examine ? (struct step){STEP_ASK, 0} : await_barrier(w, r);
 }
 

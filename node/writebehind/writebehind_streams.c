@@ -18,7 +18,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/locks.h"
 #include "fs/writebehind/dependencies.h"
@@ -151,7 +150,7 @@ static struct pending_buffer *add_pending(struct writebehind *w, struct stream_b
 static struct fs_command make_request(struct writebehind *w, struct pending_buffer *p)
 {
     struct fs_command c = streams_command(w->streams.table, p->buffer);
-    c.has_service = store_level(w->edges.store) >= LEVEL_SEVENTH;
+    c.has_service = true;
     p->sent_ns = clock_now_ns();
     p->request = (struct request){.complete = on_sent,
                                   .call = p->buffer->call,

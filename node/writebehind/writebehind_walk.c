@@ -2,13 +2,10 @@
 #include "node/writebehind/writebehind_internal.h"
 
 #include "base/clock.h"
-#include "base/level.h"
 
 void writebehind_follow_walk(struct writebehind *w, uint64_t dir, bool is_synchronous)
 {
-    /* At lower feature levels, a claim can recall the claim of another host. */
-    if (dir == 0 || store_level(w->edges.store) < LEVEL_NINTH || !atomic_load(&w->is_allowed) ||
-        w->is_removal_due)
+    if (dir == 0 || !atomic_load(&w->is_allowed) || w->is_removal_due)
         return;
     struct store_reader *reader;
     uint64_t now_ns = clock_now_ns();

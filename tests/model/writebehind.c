@@ -985,18 +985,19 @@ static void step_faults(void)
         sim.kill_in = 1 + below(8);
 }
 
-/* Every fourth history begins at an old feature level, and rises in its second half. */
+/* Every fourth history begins at the floor, and rises in its second half if there is a higher
+ * feature level. */
 static void begin_history(uint64_t index, unsigned store_flags)
 {
     prng = (struct prng){test_seed() + index};
     fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", prng.state);
-    sim_begins_old = index % 4 == 2 && !sim_claims_files;
+    sim_begins_old = index % 4 == 2 && !sim_claims_files && LEVEL_FLOOR < level_known();
     sim_init_with(prng.state, store_flags);
 }
 
 static bool is_old(void)
 {
-    return store_level(sim.reference.store) == LEVEL_FOURTH;
+    return store_level(sim.reference.store) < level_known();
 }
 
 /* Runs step_log(), and with it the rise. */
@@ -1076,9 +1077,8 @@ static uint64_t count_histories(void)
 
 static void expect_levels(void)
 {
-    if (!tests_oldest_levels())
-        EXPECT_REACHED(slots_at_current_level, 1000);
-    if (!sim_claims_files)
+    EXPECT_REACHED(slots_at_current_level, 1000);
+    if (!sim_claims_files && LEVEL_FLOOR < level_known())
         EXPECT_REACHED(rises, 1);
 }
 
@@ -1136,9 +1136,8 @@ Test(random, a_light_member_loses_nothing)
 {
     enum { FETCHES_MIN = 11, LIGHT_HISTORIES_MAX = 8 };
     for (uint64_t i = 0; i < LIGHT_HISTORIES_MAX && reached.fetches < FETCHES_MIN; i++)
-        run(4 * i, false, true); /* none of these begins at an old feature level */
-    if (!tests_oldest_levels())
-        EXPECT_REACHED(slots_at_current_level, 500);
+        run(4 * i, false, true); /* none of these begins at the floor */
+    EXPECT_REACHED(slots_at_current_level, 500);
     EXPECT_REACHED(fetches, FETCHES_MIN);
     cr_expect(reached_all());
 }

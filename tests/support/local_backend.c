@@ -229,22 +229,6 @@ struct fs_outcome local_backend_expire(struct local_backend *b, const struct fs_
     return outcome;
 }
 
-void local_backend_require(struct local_backend *b, uint32_t level)
-{
-    if (level == LEVEL_FIRST || store_level(b->store) >= level)
-        return;
-    struct ready_list ready;
-    pthread_mutex_lock(&b->apply_lock);
-    const struct fs_command raise = raise_level_command(b->store, level, &ready);
-    pthread_mutex_unlock(&b->apply_lock);
-    ASSERT(local_backend_apply(b, &raise).error == 0);
-    if (level < LEVEL_THIRD)
-        return;
-    const struct fs_command write_behind = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
-    int error = local_backend_apply(b, &write_behind).error;
-    ASSERT(error == 0 || error == EALREADY);
-}
-
 /* ---- threads ---- */
 
 static void wait_while_held(struct local_backend *b)
@@ -732,6 +716,18 @@ void local_backend_unmount(struct local_backend *b)
         frontend_stop(f);
 }
 
+static void raise_level(struct local_backend *b)
+{
+    if (store_level(b->store) >= level_known())
+        return;
+    struct ready_list ready;
+    const struct fs_command raise = raise_level_command(b->store, level_known(), &ready);
+    ASSERT(local_backend_apply(b, &raise).error == 0);
+    const struct fs_command write_behind = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
+    int error = local_backend_apply(b, &write_behind).error;
+    ASSERT(error == 0 || error == EALREADY);
+}
+
 static void begin_cluster(struct local_backend *b)
 {
     static const struct member members[] = {
@@ -744,8 +740,7 @@ static void begin_cluster(struct local_backend *b)
         check(store_begin_membership(b->store, &m), "store_begin_membership");
     session_open_for(b, &b->local, LOCAL_NODE);
     session_open_for(b, &b->foreign, FOREIGN_NODE);
-    uint32_t oldest = b->config.level_min ? b->config.level_min : LEVEL_FIRST;
-    local_backend_require(b, b->config.old_level ? b->config.old_level : test_level(oldest));
+    raise_level(b);
 }
 
 struct local_backend *local_backend_start(const struct local_backend_config *config)

@@ -1,6 +1,6 @@
 /* tests/support/local_backend.h: one frontend on one store, without consensus: commands are applied
  * in the order in which they come. Needs root and /dev/fuse. The cluster has two members, named
- * "local" and "foreign", and begins at the feature level test_level() (store_fixture.h).
+ * "local" and "foreign", and is at the feature level level_known().
  *
  * The caller gets a mount namespace of its own, and in it a tmpfs that holds the store: whatever
  * becomes of the process, no mount and no state is left behind. */
@@ -24,8 +24,6 @@ struct local_backend_config {
     bool works_ahead;   /* each change of the mount is made, and answered, by who submits it */
     bool ticks;         /* call frontend_tick() ten times a second */
     uint64_t timeo_ns;
-    uint32_t level_min;     /* the oldest feature level at which the test is valid; 0: any */
-    uint32_t old_level;     /* if not 0, begin at exactly this feature level */
     uint32_t workers;       /* 0: 4 */
     const char *state_dir;  /* NULL: in the tmpfs */
     const char *mountpoint; /* NULL: in the tmpfs, and the namespace is made; else in this one */
@@ -37,8 +35,6 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
 const char *local_backend_mountpoint(const struct local_backend *b);
 struct frontend *local_backend_frontend(struct local_backend *b);
 struct store *local_backend_store(struct local_backend *b);
-/* Raise the feature level to @level, unless the cluster has reached it. */
-void local_backend_require(struct local_backend *b, uint32_t level);
 
 /* Withhold the callbacks of all requests that come from now on, or let them go. */
 void local_backend_hold(struct local_backend *b, bool hold);

@@ -9,7 +9,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/fuse/browse/browse_access.h"
 #include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/file_data.h"
@@ -85,8 +84,6 @@ static int get_list_attr(const struct source *s, struct fs_attr *attr)
     const struct frontend *f = fuse_req_userdata(s->op->fuse);
     struct tree_snapshot_totals totals;
     struct tree_snapshot newest = {.time_ns = f->pseudo.started_ns};
-    if (store_level(f->config.store) < LEVEL_SIXTH) /* an older daemon may still take over */
-        return -ENOENT;
     int rc = store_snapshot_totals(s->live, &totals);
     if (rc == 0 && totals.newest)
         rc = store_snapshot_by_slot(s->live, totals.newest, &newest);
@@ -291,8 +288,6 @@ static int enter_stale(struct source *s)
     struct fs_attr attr;
     if (!stale_read_is_possible(f))
         return -EIO;
-    if (store_level(f->config.store) < LEVEL_SIXTH) /* an older daemon may still take over */
-        return -ENOENT;
     if (needs_permission(s->op) && !browse_access_permits_stale(s->op->fuse))
         return -EACCES;
     s->view = s->live;

@@ -1,6 +1,5 @@
 #include "fs/fuse/locks/exclusive.h"
 
-#include "base/level.h"
 #include "fs/store/read/quota_query.h"
 
 bool exclusive_excludes(const struct frontend *f, struct store_reader *reader, uint64_t ino)
@@ -12,7 +11,7 @@ bool exclusive_excludes(const struct frontend *f, struct store_reader *reader, u
 bool exclusive_refuses(struct frontend *f, uint64_t ino)
 {
     struct store_reader *reader = worker_self()->look.store;
-    if (store_level(f->config.store) < LEVEL_EIGHTH || store_read_begin(reader) < 0)
+    if (store_read_begin(reader) < 0)
         return false;
     bool is_excluded = exclusive_excludes(f, reader, ino);
     store_read_end(reader);

@@ -153,7 +153,7 @@ bool fencing_tick(struct frontend *f)
         return false;
     pthread_mutex_lock(&s->lock);
     fencing_follow_membership_locked(f);
-    bool has_locks = atomic_load(&s->is_supported) && (s->own.count || !locked_is_empty(f->locked));
+    bool has_locks = s->own.count || !locked_is_empty(f->locked);
     if (has_locks)
         fencing_follow_store_locked(f);
     const struct fences own = s->own;

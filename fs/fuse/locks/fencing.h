@@ -25,11 +25,7 @@ bool fencing_tick(struct frontend *f);
 /* Whether `paxfs fence` applies to this mount, even if no tick has stopped it yet. */
 bool fencing_is_mount_fenced(struct frontend *f);
 
-/* Returns true if the cluster has LEVEL_SEVENTH. */
-bool fencing_is_supported(struct frontend *f);
-/* Returns true if the cluster has LEVEL_ELEVENTH. */
-bool fencing_has_releases(struct frontend *f);
-/* Returns the last epoch whose locks have ended. Requires fencing_is_supported(). */
+/* Returns the last epoch whose locks have ended. */
 uint64_t fencing_freed_epoch(struct frontend *f);
 /* Returns the epoch to which a change under a lock of @lock_epoch must be bound, or 0. */
 uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch);

@@ -8,7 +8,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/lock_order.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -30,15 +29,14 @@ static const struct service *service_of_user(const struct frontend *f, pid_t thr
     uint64_t now_ns = clock_now_ns();
     if (known->handle != handle || known->thread != thread ||
         (f->config.is_relaxed && now_ns >= known->since_ns + SERVICE_KNOWN_NS))
-        *known = (struct locking_thread){handle, thread, now_ns,
-                                         service_of_thread(thread, f->config.service_rules)};
+        *known = (struct locking_thread){handle, thread, now_ns, service_of_thread(thread)};
     return &known->service;
 }
 
 uint16_t fencing_service_of(const struct frontend *f, pid_t thread, uint64_t handle)
 {
-    uint16_t service = handle ? service_of_user(f, thread, handle)->number
-                              : service_of_thread(thread, f->config.service_rules).number;
+    uint16_t service =
+        handle ? service_of_user(f, thread, handle)->number : service_of_thread(thread).number;
     return service != SERVICE_ANY ? service : (uint16_t)(handle >> HANDLE_NUMBER_BITS);
 }
 
@@ -46,11 +44,8 @@ void fencing_name_owner(struct call *c)
 {
     struct frontend *f = c->frontend;
     struct fs_lock *l = &c->u.lock.as;
-    if (!fencing_is_supported(f))
-        return;
     const struct service *owner = service_of_user(f, c->caller, l->handle);
-    bool fences_files = fencing_has_releases(f);
-    bool may_be_for_client = fences_files && !(l->flags & FS_LOCK_FLOCK);
+    bool may_be_for_client = !(l->flags & FS_LOCK_FLOCK);
     enum lock_fence scope =
         lock_policy_scope(f->config.lock_policy, may_be_for_client ? owner->unit : "");
     bool is_file = scope == LOCK_FENCE_FILE || scope == LOCK_FENCE_DESCRIPTOR;
@@ -59,10 +54,9 @@ void fencing_name_owner(struct call *c)
         l->flags |= FS_LOCK_ONE_HOST;
     else if (is_file && !HANDLE_IS_PID_LOCK(l->handle)) /* it stands for a whole database */
         l->flags |= FS_LOCK_NO_FENCE;
-    if (scope != LOCK_FENCE_HOST && (fences_files || !(l->flags & FS_LOCK_NO_FENCE)))
+    if (scope != LOCK_FENCE_HOST)
         l->flags |= (uint32_t)owner->number << FS_LOCK_SERVICE_SHIFT;
-    if (fences_files)
-        memcpy(c->u.lock.unit, owner->unit, sizeof owner->unit);
+    memcpy(c->u.lock.unit, owner->unit, sizeof owner->unit);
 }
 
 /* A change by an unidentified caller, such as a loop device, belongs to the opener of its handle.
@@ -74,7 +68,7 @@ static void name_service(struct call *c)
     int rc = fs_command_decode(bytes, c->request.size, &command);
     ASSERT(rc == 0);
     pid_t caller = c->fence.is_writeback ? 0 : c->caller;
-    uint16_t service = service_of_thread(caller, c->frontend->config.service_rules).number;
+    uint16_t service = service_of_thread(caller).number;
     if (service != SERVICE_ANY)
         c->fence.service = service;
     command.has_service = c->fence.is_named = true;
@@ -213,7 +207,7 @@ static void note_refusal(const struct call *c)
         return;
     store_membership(c->frontend->config.store, &m);
     const struct fences own = fencing_own_fences(c->frontend, &m);
-    if (m.level >= LEVEL_ELEVENTH && fences_cover(&own, c->fence.service))
+    if (fences_cover(&own, c->fence.service))
         refused_handles_add(&s->refused_handles, c->fence.handle, c->fence.service);
 }
 

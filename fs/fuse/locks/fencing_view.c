@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "base/lock_order.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/store/read/lock_query.h"
@@ -25,8 +24,6 @@ void fencing_follow_membership_locked(struct frontend *f)
     store_membership(f->config.store, &m);
     s->own = fencing_own_fences(f, &m);
     atomic_store(&s->freed_epoch, s->own.freed_epoch);
-    atomic_store(&s->is_supported, m.level >= LEVEL_SEVENTH);
-    atomic_store(&s->has_releases, m.level >= LEVEL_ELEVENTH);
     atomic_store(&s->is_any, fences_exist(&s->own));
     atomic_store(&s->version, m.version);
 }
@@ -41,16 +38,6 @@ struct fence_state *fencing_follow_membership(struct frontend *f)
     return s;
 }
 
-bool fencing_is_supported(struct frontend *f)
-{
-    return atomic_load(&fencing_follow_membership(f)->is_supported);
-}
-
-bool fencing_has_releases(struct frontend *f)
-{
-    return atomic_load(&fencing_follow_membership(f)->has_releases);
-}
-
 uint64_t fencing_freed_epoch(struct frontend *f)
 {
     return atomic_load(&fencing_follow_membership(f)->freed_epoch);
@@ -58,7 +45,7 @@ uint64_t fencing_freed_epoch(struct frontend *f)
 
 uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch)
 {
-    bool survives = lock_epoch && fencing_is_supported(f) && lock_epoch > fencing_freed_epoch(f);
+    bool survives = lock_epoch && lock_epoch > fencing_freed_epoch(f);
     return survives ? 0 : lock_epoch;
 }
 

@@ -9,7 +9,6 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
@@ -158,10 +157,8 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
     bool is_elsewhere =
         !error && c->u.lock.is_memorys &&
         host_memory_is_elsewhere(f->config.store, f->config.node_id, c->u.lock.ino, l->start);
-    if (!error && !is_elsewhere && c->u.lock.log && !(l->flags & FS_LOCK_ONE_HOST))
-        locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
     locked_answer(f->locked, key_of(c), error ? 0 : epoch);
-    if (!error && !is_elsewhere && !(l->flags & FS_LOCK_PROBE) && fencing_has_releases(f)) {
+    if (!error && !is_elsewhere && !(l->flags & FS_LOCK_PROBE)) {
         locked_renew(f->locked, key_of(c), c->u.lock.revocations);
         refused_handles_remove(&f->fencing.refused_handles, 0,
                                (uint16_t)(l->flags >> FS_LOCK_SERVICE_SHIFT));
@@ -314,8 +311,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     struct frontend *f = fuse_req_userdata(fuse);
     struct locked_fence fence = locked_look(f->locked, ino, lock->handle);
     stream_files_exclude(&f->stream_files, ino);
-    if ((fence.is_lost && !fencing_has_releases(f)) || /* otherwise apply decides */
-        database_guard_refuses_lock(f, ino, lock)) {
+    if (database_guard_refuses_lock(f, ino, lock)) {
         fuse_reply_err(fuse, EIO);
         return;
     }
@@ -328,7 +324,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
         return;
     c->u.lock.is_repeat = worker_self()->asked.is_repeat;
     c->u.lock.is_memorys =
-        host_memory_is_asked(&worker_self()->look, c->caller, ino, lock, &c->u.lock.log);
+        host_memory_is_asked(&worker_self()->look, c->caller, ino, lock, nullptr);
     c->request.call = call_number(f);
     fencing_name_owner(c);
     c->fence.number = c->u.lock.is_repeat ? 0 : c->request.call;
@@ -560,7 +556,7 @@ static void reply_conflict(const struct read_op *op, const struct found *found)
     const struct lock *l = &found->u.lock;
     struct flock range = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
     if ((lock_may_be_closed(l) || (l->as.flags & FS_LOCK_SILENT)) &&
-        !(op->lock.flags & FS_LOCK_PROBE) && store_level(f->config.store) >= LEVEL_FOURTH) {
+        !(op->lock.flags & FS_LOCK_PROBE)) {
         probe(op);
         return;
     }
@@ -663,25 +659,6 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
     }
 }
 
-/* The sessions of this host up to here have ended, as far as a snapshot tells. */
-static uint64_t last_ended(struct frontend *f)
-{
-    struct store_reader *reader;
-    struct store_session list[SESSIONS_MAX];
-    uint64_t ended = UINT64_MAX;
-    if (fencing_is_supported(f))
-        return fencing_freed_epoch(f);
-    int count = store_look(f->config.store, &reader);
-    if (count == 0) {
-        count = store_sessions(reader, list);
-        store_look_end(reader);
-    }
-    for (int i = 0; i < count; i++)
-        if (list[i].node == f->config.node_id)
-            ended = list[i].epoch - 1;
-    return count < 0 ? 0 : ended; /* unread: what is written is fenced all the same */
-}
-
 static void note_broken(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     const struct frontend *f = context;
@@ -697,7 +674,7 @@ void locks_on_installed(struct frontend *f)
         store_look_end(reader);
     }
     locks_follow_losses(f);
-    locked_lose(f->locked, last_ended(f));
+    locked_lose(f->locked, fencing_freed_epoch(f));
     ask_again(f, false);
 }
 
@@ -821,7 +798,7 @@ static void end_leftovers(struct frontend *f, bool is_only_broken)
 
 void locks_settle(struct frontend *f)
 {
-    locked_lose(f->locked, last_ended(f));
+    locked_lose(f->locked, fencing_freed_epoch(f));
     end_leftovers(f, false);
 }
 

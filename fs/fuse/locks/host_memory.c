@@ -62,17 +62,19 @@ bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const s
     uint64_t dir;
     struct fs_attr attr;
     bool is_memory = lock->start == SQLITE_OPEN_BYTE; /* if the name is unknown; many lock byte 0 */
-    *log = 0;
+    if (log)
+        *log = 0;
     if ((lock->flags & FS_LOCK_EXCLUSIVE) || !has_range_of_memory(lock))
         return false;
     if (caller_locked_path(thread, path)) {
         remove_deleted_mark(path);
         is_memory = host_memory_to_log_path(path, lock->start);
-        *log = is_memory ? caller_open_ino(thread, path) : 0;
+        if (is_memory && log)
+            *log = caller_open_ino(thread, path);
     } else if (look_begin(look) == 0) {
         if (store_name(look->both, ino, &dir, path) == 0)
             is_memory = host_memory_to_log_path(path, lock->start);
-        if (is_memory && path[0] && path[1] &&
+        if (is_memory && log && path[0] && path[1] &&
             store_lookup(look->both, dir, path + 1, strlen(path + 1), &attr) == 0)
             *log = attr.ino;
         look_end(look);

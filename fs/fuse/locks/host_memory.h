@@ -9,10 +9,7 @@
  * SQLite normally waits before it gets that far (fs/fuse/sqlite/turns.h).
  *
  * SQLite and Turso write FILE-wal, and LMDB its data file, without locking them. A host that has
- * lost its locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. Below
- * LEVEL_SEVENTH, they are bound to the lock on the shared memory instead. Where the name comes from
- * /proc, that covers only the first LMDB process of a host: later ones take the lock before they
- * open the data file. */
+ * lost its locks must stop these writes too, which fs/fuse/locks/lost_databases.h does. */
 #ifndef FS_FUSE_LOCKS_HOST_MEMORY_H
 #define FS_FUSE_LOCKS_HOST_MEMORY_H
 
@@ -25,8 +22,8 @@
 /* If @path is that of shared memory whose users lock the byte @offset, turns it into the path of
  * the file that they write, which is no longer. */
 bool host_memory_to_log_path(char *path, uint64_t offset);
-/* @lock on @ino is that of shared memory. Sets *@log to the file that @thread writes under the
- * lock, or to 0. */
+/* @lock on @ino is that of shared memory. Unless @log is NULL, sets it to the file that @thread
+ * writes under the lock, or to 0. */
 bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const struct fs_lock *lock,
                           uint64_t *log);
 /* Another host locked byte @offset of @ino before @node did. */

@@ -111,7 +111,7 @@ static void probe(struct call *c, uint64_t dir)
 void pid_files_probe(fuse_req_t fuse, uint64_t dir)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (!fencing_is_supported(f) || !S_ISDIR(look_attr(&worker_self()->look, dir, NULL, 0).mode)) {
+    if (!S_ISDIR(look_attr(&worker_self()->look, dir, NULL, 0).mode)) {
         fuse_reply_err(fuse, ENODATA);
         return;
     }
@@ -198,7 +198,7 @@ int pid_files_admit(struct call *c, const struct fs_command *command)
 
 bool pid_files_guard(struct call *c, const struct fs_command *command)
 {
-    if (!fencing_is_supported(c->frontend) || is_inherited(c))
+    if (is_inherited(c))
         return false;
     if (command->op == FS_WRITE)
         return guard_write(c, command);

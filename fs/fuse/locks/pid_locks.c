@@ -88,9 +88,8 @@ static bool may_be_below(uint64_t dir, uint64_t ino)
 /* A change without a caller belongs to the service that has opened its file. */
 static bool may_be_of_service(const struct call *c, uint64_t process)
 {
-    enum service_rules rules = c->frontend->config.service_rules;
     return c->fence.service == SERVICE_ANY ||
-           fence_covers(service_of_thread(process_id(process), rules).number, c->fence.service);
+           fence_covers(service_of_thread(process_id(process)).number, c->fence.service);
 }
 
 /* PostgreSQL can have its log and tablespaces anywhere. BadgerDB is a library, whose program may

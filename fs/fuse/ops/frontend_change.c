@@ -11,7 +11,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/fuse/access_times.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/ops/relaxed.h"
@@ -114,18 +113,14 @@ static void precede(struct request *request, const struct touched *touched)
     frontend_on_ahead(c->frontend, c->caller, touched);
 }
 
-/* Let a change through a locked handle pass only while nobody has taken its lock away; and a write
- * that respects the lock of another file. 0 or -EIO. */
+/* Let a change through a locked handle pass only while nobody has taken its lock away. 0 or -EIO. */
 static int fence(struct frontend *f, struct fs_command *command, uint64_t *epoch)
 {
     struct locked_fence fence = locked_look(f->locked, command->ino, command->through);
-    struct locked_fence bound = {0};
     if (!fence.is_locked)
         command->through = 0;
-    if (command->op == FS_WRITE && !fence.is_locked)
-        bound = locked_look_bound(f->locked, command->ino, command->lock.owner);
-    *epoch = fencing_bind(f, fence.epoch ? fence.epoch : bound.epoch);
-    return fence.is_lost || bound.is_lost ? -EIO : 0;
+    *epoch = fencing_bind(f, fence.epoch);
+    return fence.is_lost ? -EIO : 0;
 }
 
 /* A create without O_EXCL may meet a file that another host made since the kernel looked. Apply
@@ -163,16 +158,6 @@ static void note_refusal(struct frontend *f, const struct fs_command *command, u
         refused_pages_add(f, (struct refused_writeback){command->ino, handle, command->offset,
                                                         command->size, error, is_fenced});
     drop_written_pages(f, pages, command->ino);
-}
-
-/* With write-behind, readers on this host see a change before its slot is applied. */
-static void mark_if_unstable(struct frontend *f, const struct fs_command *command)
-{
-    if (pages_changed_by(command) == CHANGE_TRUNCATES &&
-        look_attr(&worker_self()->look, command->ino, NULL, 0).size > command->size)
-        shrunk_files_add(f->caches.shrunk, command->ino, clock_now_ns());
-    else if (command->op == FS_WRITE && (command->flags & FS_WRITE_APPEND))
-        shrunk_files_add_log(f->caches.shrunk, command->ino, clock_now_ns());
 }
 
 static uint64_t removed_by(const struct fs_command *command)
@@ -312,7 +297,6 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         command->flags = O_EXCL;
     if (c->u.change.pages == CHANGE_WRITES_DIRECT || c->u.change.pages == CHANGE_WRITES_CACHED)
         append_prepare(c, command);
-    mark_if_unstable(f, command);
     if (request_encode(&c->request, command) < 0) {
         note_refusal(f, command, handle, ENOMEM, false);
         call_discard(c, ENOMEM);
@@ -509,8 +493,7 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
     struct frontend *f = fuse_req_userdata(fuse);
     if (to_set & FUSE_SET_ATTR_ATIME)
         access_times_on_set(f, ino);
-    if ((command.set & FS_SET_SIZE) && store_level(f->config.store) >= LEVEL_CLOSE_EVENTS &&
-        !open_files_have(f->open_files, ino, USE_WRITE))
+    if ((command.set & FS_SET_SIZE) && !open_files_have(f->open_files, ino, USE_WRITE))
         command.set |= FS_SET_UNOPENED;
     submit(fuse, &command, answer_setattr);
 }
@@ -543,7 +526,7 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (file->lock_owner && reply_if_stuck(fuse, ino, file, offset, size))
         return;
-    if (file->writepage && store_level(f->config.store) >= LEVEL_SEVENTH)
+    if (file->writepage)
         command.flags |= FS_WRITE_MAPPED;
     /* The kernel has cleared suid by a SETATTR of its own; a chmod may have come in between. */
     if (file->lock_owner ? worker_self()->asked.kill_suid

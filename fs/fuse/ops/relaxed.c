@@ -2,17 +2,11 @@
 
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/store/read/lock_query.h"
-
-static bool is_active(const struct frontend *f)
-{
-    return f->config.is_relaxed && store_level(f->config.store) >= LEVEL_LATE_CHANGES;
-}
 
 /* ---- early changes ---- */
 
@@ -30,7 +24,7 @@ void relaxed_classify(fuse_req_t fuse, const struct fs_command *command,
                       struct request_stream *stream)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (!is_active(f) || stream->role == STREAM_CORE_WRITE)
+    if (!f->config.is_relaxed || stream->role == STREAM_CORE_WRITE)
         return;
     stream->role = STREAM_NONE; /* a late buffer could overwrite the data of another host */
     if (worker_self()->asked.is_repeat || !may_be_early(f, command))

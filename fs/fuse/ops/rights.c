@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/privileges.h"
 #include "fs/fuse/system/caller.h"
 
@@ -150,18 +149,12 @@ static uint32_t uid_for_removal(fuse_req_t fuse, const struct fs_command *c)
 
 /* ---- owner and groups ---- */
 
-static bool is_fourth_level(fuse_req_t fuse)
-{
-    const struct frontend *f = fuse_req_userdata(fuse);
-    return store_level(f->config.store) >= LEVEL_FOURTH;
-}
-
 /* Makes apply check that the caller owns the inode. If it does not own it now, either the kernel's
  * owner is out of date, or the kernel has checked other credentials. */
 static void attach_owner(fuse_req_t fuse, struct fs_command *c)
 {
     bool is_privileged;
-    if (fuse_req_ctx(fuse)->uid == 0 || !is_fourth_level(fuse))
+    if (fuse_req_ctx(fuse)->uid == 0)
         return;
     uint32_t uid = uid_of(fuse, PRIVILEGE(CAP_FOWNER) | PRIVILEGE(CAP_CHOWN), &is_privileged);
     if (is_privileged || uid == UID_UNKNOWN)
@@ -194,7 +187,7 @@ static void attach_groups(fuse_req_t fuse, struct fs_command *c, bool is_chown)
     for (size_t i = 0; i < caller.user.group_count && w.size < sizeof groups; i++)
         write_u32(&w, caller.user.groups[i]);
     c->groups = groups;
-    c->group_count = is_fourth_level(fuse) ? (uint32_t)w.size / 4 : 0;
+    c->group_count = (uint32_t)w.size / 4;
     free(caller.user.groups);
 }
 

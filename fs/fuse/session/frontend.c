@@ -66,8 +66,6 @@ static void frontend_free(struct frontend *f)
     lookups_free(f->caches.lookups);
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
-    if (!f->config.shrunk_files)
-        free(f->caches.shrunk);
     access_times_deinit(f);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
@@ -295,11 +293,9 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->caches.pages = pages_new(config->resumes);
     if (f->caches.pages && config->truncations)
         pages_share_truncations(f->caches.pages, config->truncations);
-    f->caches.shrunk =
-        config->shrunk_files ? config->shrunk_files : calloc(1, sizeof *f->caches.shrunk);
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
-    stream_files_init(&f->stream_files, config->is_buffered, config->service_rules);
+    stream_files_init(&f->stream_files, config->is_buffered);
     uring_guard_init(&f->uring_guard);
     f->open_files = open_files_new(config->open_files, config->resumes);
     overlaps_init(&f->caches.overlaps, config->resumes);
@@ -307,7 +303,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     bool has_all = f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->locked && f->inodes.notify && f->caches.dropper.pool &&
-                   f->caches.shrunk && f->sqlite.frames;
+                   f->sqlite.frames;
     has_all &= lost_pages_init(&f->lost_pages, config->lost_pages, config->resumes) == 0;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
@@ -507,10 +503,6 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
         return;
     case FS_MTIME_SET:
     case FS_DATA:
-        if (change->is_shrink)
-            shrunk_files_add(f->caches.shrunk, change->ino, clock_now_ns());
-        else if (change->is_append)
-            shrunk_files_add_log(f->caches.shrunk, change->ino, clock_now_ns());
         if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
             drop_soon(f, change);
         return;

@@ -283,8 +283,6 @@ void sqlite_frames_begin(struct frontend *f, struct locked_key lock, uint16_t se
     struct transaction *t = frames_find_locked(s, wal) ? NULL : frames_find_locked(s, 0);
     if (!t || !f->kernel.maps_direct)
         return;
-    if (f->config.layout)
-        atomic_fetch_or(f->config.layout, TAKEOVER_HAS_SQLITE);
     *t->buffer = (struct sqlite_buffer){.lock = lock, .service = service};
     t->buffer->wal = wal;
     *t = (struct transaction){.buffer = t->buffer, .data = t->data, .writer.is_uncommitted = true};

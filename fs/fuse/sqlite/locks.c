@@ -124,8 +124,6 @@ static bool take(struct frontend *f, uint64_t ino, const struct fs_lock *lock, u
     LOCK_UNTIL_RETURN(&f->calls);
     if (f->sqlite.admitted != admitted || f->calls.abandoned > 0)
         return false;
-    if (f->config.layout)
-        atomic_fetch_or(f->config.layout, TAKEOVER_HAS_SQLITE);
     return locked_take_local(f->locked, locked_key_of(ino, lock), as_local(lock));
 }
 

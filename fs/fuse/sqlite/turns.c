@@ -10,7 +10,6 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/sqlite/main_file.h"
@@ -371,8 +370,7 @@ bool sqlite_turns_admit(struct call *c, uid_t user)
 {
     struct frontend *f = c->frontend;
     const struct frontend_backend *backend = &f->config.backend;
-    if (!sqlite_is_first_lock(&c->u.lock.as) || locked_is_told(f->locked, key_of(c)) ||
-        store_level(f->config.store) < LEVEL_FOURTH)
+    if (!sqlite_is_first_lock(&c->u.lock.as) || locked_is_told(f->locked, key_of(c)))
         return true;
     const struct descriptor_history h = load_history(c);
     const uint64_t now_ns = clock_now_ns();

@@ -30,31 +30,31 @@ static bool has_prefix(const char *name, const char *prefix)
     return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
-static bool is_container(const char *name, enum service_rules rules)
+static bool is_container(const char *name)
 {
     size_t size = strlen(name);
-    if (rules == SERVICE_RULES_OLD ? size != CONTAINER_ID_SIZE : size < CONTAINER_ID_SIZE)
+    if (size < CONTAINER_ID_SIZE)
         return false;
     return strspn(name + size - CONTAINER_ID_SIZE, HEX) == CONTAINER_ID_SIZE;
 }
 
-static bool has_slurm_jobs(const char *name, enum service_rules rules)
+static bool has_slurm_jobs(const char *name)
 {
-    return rules != SERVICE_RULES_OLD && has_suffix(name, strlen(name), "slurmstepd.scope");
+    return has_suffix(name, strlen(name), "slurmstepd.scope");
 }
 
 /* Returns true if the cgroup @name in @parent contains exactly one service. */
-static bool is_service(const char *parent, const char *name, enum service_rules rules)
+static bool is_service(const char *parent, const char *name)
 {
     size_t size = strlen(name);
-    if (has_slurm_jobs(parent, rules) || has_slurm_jobs(name, rules))
-        return has_slurm_jobs(parent, rules);
+    if (has_slurm_jobs(parent) || has_slurm_jobs(name))
+        return has_slurm_jobs(parent);
     if (has_suffix(name, size, ".slice")) /* the pods of Kubernetes and podman */
         return fnmatch("kube*-pod*", name, 0) == 0 || strstr(name, "libpod_pod_") != NULL;
     return has_suffix(name, size, ".service") || has_suffix(name, size, ".scope") ||
            has_suffix(name, size, ".libvirt-qemu") ||
            /* Pods and containers with the cgroupfs driver. */
-           (size > strlen("pod") + 30 && has_prefix(name, "pod")) || is_container(name, rules);
+           (size > strlen("pod") + 30 && has_prefix(name, "pod")) || is_container(name);
 }
 
 /* su and runuser -l move a process out of its unit into a session, so the process may belong to any
@@ -68,7 +68,8 @@ static bool is_session_of_unit(const char *parent, const char *name, uint32_t lo
            login_uid != LOGIN_UID_NONE && strtoul(parent + strlen("user-"), NULL, 10) != login_uid;
 }
 
-/* Shortens container IDs as Docker and podman do. The result needs no quoting in JSON or a table. */
+/* Shortens container IDs as Docker and podman do. The result needs no quoting in JSON or a table.
+ */
 static void name_unit(const char *name, char unit[LOCK_UNIT_SIZE])
 {
     size_t size = 0;
@@ -86,8 +87,7 @@ static void name_unit(const char *name, char unit[LOCK_UNIT_SIZE])
 }
 
 /* Cuts the path @start of @size bytes after the first service. */
-static struct service service_of_path(const char *start, size_t size, uint32_t login_uid,
-                                      enum service_rules rules)
+static struct service service_of_path(const char *start, size_t size, uint32_t login_uid)
 {
     struct service service = {SERVICE_ANY, ""};
     char path[PATH_MAX], *rest;
@@ -99,17 +99,17 @@ static struct service service_of_path(const char *start, size_t size, uint32_t l
             continue;
         parent = last;
         last = name;
-        if (is_service(parent, name, rules))
+        if (is_service(parent, name))
             break;
     }
     name_unit(last, service.unit);
-    if (last[0] && !(is_service(parent, last, rules) && is_session_of_unit(parent, last, login_uid)))
+    if (last[0] && !(is_service(parent, last) && is_session_of_unit(parent, last, login_uid)))
         service.number =
             (uint16_t)(1 + XXH3_64bits(start, (size_t)(last - path) + strlen(last)) % UINT16_MAX);
     return service;
 }
 
-struct service service_of_cgroups(const char *text, uint32_t login_uid, enum service_rules rules)
+struct service service_of_cgroups(const char *text, uint32_t login_uid)
 {
     const char *line = has_prefix(text, "0::") ? text : strstr(text, "\n0::");
     const char *start = line ? strchr(line, '/') : NULL, *end = start ? strchr(start, '\n') : NULL;
@@ -118,7 +118,7 @@ struct service service_of_cgroups(const char *text, uint32_t login_uid, enum ser
     size_t size = (size_t)(end - start);
     if (has_suffix(start, size, DELETED))
         size -= strlen(DELETED);
-    return service_of_path(start, size, login_uid, rules);
+    return service_of_path(start, size, login_uid);
 }
 
 /* Reads /proc/@thread/@name. The text is empty if that fails. */
@@ -138,7 +138,7 @@ static void read_proc(pid_t thread, const char *name, char *text, size_t room)
     text[size > 0 ? size : 0] = '\0';
 }
 
-struct service service_of_thread(pid_t thread, enum service_rules rules)
+struct service service_of_thread(pid_t thread)
 {
     char text[CGROUPS_SIZE_MAX], login[16] = "";
     if (thread == 0)
@@ -147,5 +147,5 @@ struct service service_of_thread(pid_t thread, enum service_rules rules)
     if (strstr(text, "/" SESSION))
         read_proc(thread, "loginuid", login, sizeof login);
     uint32_t login_uid = login[0] ? (uint32_t)strtoul(login, NULL, 10) : LOGIN_UID_NONE;
-    return service_of_cgroups(text, login_uid, rules);
+    return service_of_cgroups(text, login_uid);
 }

@@ -3,7 +3,10 @@
  * A fence must cover all threads, children and helpers of a program, and must outlive each of them.
  * The cgroup v2 path has these properties. Two services that share a number are fenced together,
  * which is safe, but one service with two numbers would be fenced only in part. The path is
- * therefore cut where the subgroups of a unit, a container or a pod begin. */
+ * therefore cut where the subgroups of a unit, a container or a pod begin.
+ *
+ * Locks and handles record the numbers, so a daemon that cuts a path differently must not take over
+ * the mount (node/takeover_floor.h). */
 #ifndef FS_FUSE_SYSTEM_SERVICE_H
 #define FS_FUSE_SYSTEM_SERVICE_H
 
@@ -13,12 +16,6 @@
 #include "consensus/state/fences.h"
 #include "fs/lock_table.h"
 
-/* Locks and handles record numbers, so a mount keeps its rules when a newer daemon takes it over. */
-enum service_rules {
-    SERVICE_RULES_CURRENT,
-    SERVICE_RULES_OLD, /* up to version 0.10.0: without podman's subgroups and Slurm's jobs */
-};
-
 struct service {
     uint16_t number;           /* SERVICE_ANY: unidentified */
     char unit[LOCK_UNIT_SIZE]; /* the last name in the cut path, shortened; "": there is none */
@@ -27,8 +24,8 @@ struct service {
 #define LOGIN_UID_NONE UINT32_MAX
 
 /* @text is the content of /proc/PID/cgroup, and @login_uid that of /proc/PID/loginuid. */
-struct service service_of_cgroups(const char *text, uint32_t login_uid, enum service_rules rules);
+struct service service_of_cgroups(const char *text, uint32_t login_uid);
 /* Takes several microseconds, unless @thread is 0. */
-struct service service_of_thread(pid_t thread, enum service_rules rules);
+struct service service_of_thread(pid_t thread);
 
 #endif

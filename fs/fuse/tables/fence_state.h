@@ -24,7 +24,7 @@ struct refused_handles {
     struct refused_handle {
         uint64_t handle;
         uint16_t service;
-    } * list;
+    } *list;
 };
 
 /* The end of the fences whose locks are released. Only the loop thread changes it. */
@@ -49,7 +49,7 @@ struct drain {
 struct fence_state {
     /* Copies from the membership of `version`, for the path of every change. */
     _Atomic uint64_t version, freed_epoch;
-    _Atomic bool is_supported, has_releases, is_any;
+    _Atomic bool is_any;
 
     /* The mount has not been usable yet, so every `paxfs fence` so far was meant for earlier ones.
      */

@@ -8,10 +8,9 @@
  *
  * For a directory it also records the moves by other hosts that the kernel has not followed yet,
  * and the alias node IDs that the kernel holds (fs/fuse/ops/node_ids.h). A directory gets a new
- * node ID if the kernel wrongly marks it as removed; version 0.3.0 issued one at each move. That ID
- * stays in use, also after a takeover, until the kernel forgets the directory: changing it would
- * detach working directories and mounts. A file gets one in the same way when it is retired
- * (fs/fuse/locks/lost_databases.h).
+ * node ID if the kernel wrongly marks it as removed. That ID stays in use, also after a takeover,
+ * until the kernel forgets the directory: changing it would detach working directories and mounts.
+ * A file gets one in the same way when it is retired (fs/fuse/locks/lost_databases.h).
  *
  * An orphan that the kernel does not hold is gathered for an FS_FORGET one gather later: a lookup
  * may have found it in a snapshot from before and be about to give it to the kernel. */

@@ -96,7 +96,6 @@ static void remove_entry(struct locked *l, struct entry *e)
     atomic_fetch_sub(&l->retired_count, e->is->owner == EVERYBODY);
     e->is->local = 0;
     atomic_store(&e->is->ino, 0);
-    e->is->notice = LOCK_OF_OLDER_DAEMON; /* which may use the place after a downgrade */
     atomic_store(&e->is->is_taken, false);
     free(e);
     atomic_fetch_sub(&l->count, 1);
@@ -242,7 +241,7 @@ bool locked_has_valid(struct locked *l, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(l);
     for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
-        if (e->is->handle && e->is->epoch && !e->is->is_lost && e->is->owner != EVERYBODY)
+        if (e->is->epoch && !e->is->is_lost && e->is->owner != EVERYBODY)
             return true;
     return false;
 }
@@ -425,8 +424,7 @@ size_t locked_list_pid_locks(struct locked *l, uint64_t dir, struct locked_key *
 
 /* ---- fences ---- */
 
-/* @owner: 0: any. */
-static struct locked_fence look(struct locked *l, uint64_t ino, uint64_t handle, uint64_t owner)
+struct locked_fence locked_look(struct locked *l, uint64_t ino, uint64_t handle)
 {
     struct locked_fence fence = {0};
     if (atomic_load(&l->count) == 0)
@@ -435,7 +433,7 @@ static struct locked_fence look(struct locked *l, uint64_t ino, uint64_t handle,
     for (const struct entry *e = first_of(l, ino); e; e = next_of(e)) {
         const struct takeover_lock *is = e->is;
         fence.is_lost |= is->owner == EVERYBODY && handle != 0 && HANDLE_NUMBER(handle) <= is->handle;
-        if (is->owner == EVERYBODY || is->handle != handle || (owner != 0 && is->owner != owner))
+        if (is->owner == EVERYBODY || is->handle != handle)
             continue;
         fence.is_locked = true;
         fence.is_lost |= is->is_lost;
@@ -443,23 +441,6 @@ static struct locked_fence look(struct locked *l, uint64_t ino, uint64_t handle,
             fence.epoch = is->epoch;
     }
     return fence;
-}
-
-struct locked_fence locked_look(struct locked *l, uint64_t ino, uint64_t handle)
-{
-    return look(l, ino, handle, 0);
-}
-
-void locked_bind(struct locked *l, uint64_t ino, uint64_t owner, uint64_t epoch)
-{
-    const struct locked_key key = {.ino = ino, .owner = owner};
-    if (locked_ask(l, key) == 0)
-        locked_answer(l, key, epoch);
-}
-
-struct locked_fence locked_look_bound(struct locked *l, uint64_t ino, uint64_t owner)
-{
-    return look(l, ino, 0, owner);
 }
 
 void locked_lose(struct locked *l, uint64_t epoch)
@@ -636,9 +617,8 @@ int locked_restore(struct locked *l)
 {
     for (size_t i = 0; i < KEPT_LOCKS_MAX; i++) {
         struct takeover_lock *is = &l->kept->locks[i];
-        bool is_told = is->is_told || is->handle == 0; /* without a handle: locked_bind() */
         /* A PID lock never has the flag, so a daemon that could not end it gives it back. */
-        is_told |= HANDLE_IS_PID_LOCK(is->handle);
+        bool is_told = is->is_told || HANDLE_IS_PID_LOCK(is->handle);
         if (is->ino == 0 || !is_told || is->epoch == 0) {
             /* Whoever still waits for its first lock asks again. */
             atomic_store(&is->ino, 0);
@@ -648,11 +628,6 @@ int locked_restore(struct locked *l)
         struct entry *e = calloc(1, sizeof *e);
         if (!e)
             return -ENOMEM;
-        /* The files of a loss that an older daemon has seen may belong to a successor by now. */
-        if (is->notice == LOCK_OF_OLDER_DAEMON) {
-            is->relied_on = 0;
-            is->notice = is->is_lost ? LOCK_NOTICED : LOCK_UNNOTICED;
-        }
         e->is = is;
         link_entry(l, e);
     }

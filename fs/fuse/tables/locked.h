@@ -2,8 +2,7 @@
  * still be. A close() of any other costs nothing, and a program that lost a lock writes no more.
  * Any thread; one lock, never held across a call out.
  *
- * One entry is one owner through one handle, as in fs/lock_table.h; the owner of a flock is 0. With
- * handle 0 it is of no lock: see locked_bind(). */
+ * One entry is one owner through one handle, as in fs/lock_table.h; the owner of a flock is 0. */
 #ifndef FS_LOCKED_H
 #define FS_LOCKED_H
 
@@ -98,10 +97,6 @@ bool locked_has_pid_lock(struct locked *l, uint64_t dir);
 size_t locked_list_pid_locks(struct locked *l, uint64_t dir, struct locked_key **keys);
 
 struct locked_fence locked_look(struct locked *l, uint64_t ino, uint64_t handle);
-/* What @owner (0: unknown) writes to @ino through any handle is to respect a lock of another file,
- * granted in session @epoch. Until it closes @ino. */
-void locked_bind(struct locked *l, uint64_t ino, uint64_t owner, uint64_t epoch);
-struct locked_fence locked_look_bound(struct locked *l, uint64_t ino, uint64_t owner);
 /* The sessions up to @epoch have ended. */
 void locked_lose(struct locked *l, uint64_t epoch);
 /* The locks held through @handle were taken away. @flags are those of the record, and tell whether

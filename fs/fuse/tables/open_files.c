@@ -237,8 +237,8 @@ static void on_release(struct open_files *t, struct open_key key)
         remove_open(t, file);
 }
 
-/* Versions up to 0.14.2 save no open files, so theirs are added at their next change. */
-static void on_change(struct open_files *t, struct open_key key)
+/* Adds a writer that the takeover state lacked, as after an overflow. */
+static void on_write(struct open_files *t, struct open_key key)
 {
     const struct open_file file = {.key = key, .use = USE_WRITE};
     if (!t->resumes)
@@ -253,9 +253,6 @@ void open_files_on_request(struct open_files *t, const struct fuse_in_header *in
     const union {
         struct fuse_release_in release;
         struct fuse_write_in write;
-        struct fuse_fallocate_in fallocate;
-        struct fuse_setattr_in setattr;
-        struct fuse_copy_file_range_in copy;
     } *body = (const void *)(in + 1);
     switch (in->opcode) {
     case FUSE_OPEN:
@@ -267,18 +264,7 @@ void open_files_on_request(struct open_files *t, const struct fuse_in_header *in
         on_release(t, key_of(in->nodeid, body->release.fh));
         break;
     case FUSE_WRITE:
-        on_change(t, key_of(in->nodeid, body->write.fh));
-        break;
-    case FUSE_FALLOCATE:
-        on_change(t, key_of(in->nodeid, body->fallocate.fh));
-        break;
-    case FUSE_SETATTR:
-        if ((body->setattr.valid & FATTR_FH) && (body->setattr.valid & FATTR_SIZE))
-            on_change(t, key_of(in->nodeid, body->setattr.fh));
-        break;
-    case FUSE_COPY_FILE_RANGE:
-    case OPCODE_COPY_FILE_RANGE_64:
-        on_change(t, key_of(body->copy.nodeid_out, body->copy.fh_out));
+        on_write(t, key_of(in->nodeid, body->write.fh));
         break;
     default:
         break;

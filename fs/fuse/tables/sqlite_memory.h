@@ -1,6 +1,6 @@
 /* fs/fuse/tables/sqlite_memory.h: the part of fs/fuse/sqlite/frames.h that the next daemon needs.
  *
- * The rules of takeover_mount.h apply. A change must also change TAKEOVER_HAS_SQLITE. */
+ * The rules of takeover_mount.h apply. */
 #ifndef FS_FUSE_TABLES_SQLITE_MEMORY_H
 #define FS_FUSE_TABLES_SQLITE_MEMORY_H
 

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/scoped_lock.h"
+#include "fs/fuse/system/service.h"
 
 #define LEAD_MAX       (2 * STREAM_LEAD_MIN)
 #define NOT_SEQUENTIAL UINT64_MAX
@@ -22,9 +23,9 @@ struct stream_file {
     uint16_t service;
 };
 
-void stream_files_init(struct stream_files *t, bool has_option, enum service_rules rules)
+void stream_files_init(struct stream_files *t, bool has_option)
 {
-    *t = (struct stream_files){.has_option = has_option, .rules = rules};
+    *t = (struct stream_files){.has_option = has_option};
     t->rate_min = getenv("PAXFS_TEST_SLOW_STREAMS") ? 0 : STREAM_RATE_MIN;
     pthread_mutex_init(&t->lock, NULL);
 }
@@ -162,7 +163,7 @@ static enum stream_role classify(struct stream_file *f, const struct fs_command 
 /* The service must be known now, because the writer may have exited when its buffer is sent. */
 static uint16_t identify_writer(struct stream_files *t, uint64_t ino, pid_t thread)
 {
-    uint16_t service = service_of_thread(thread, t->rules).number;
+    uint16_t service = service_of_thread(thread).number;
     struct stream_file *f = lock_file(t, ino);
     if (f) {
         f->thread = thread;

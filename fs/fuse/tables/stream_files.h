@@ -12,7 +12,6 @@
 #include <pthread.h>
 #include <sys/types.h>
 
-#include "fs/fuse/system/service.h"
 #include "fs/request.h"
 
 /* A stream is buffered while it is this many bytes ahead of a writer at STREAM_RATE_MIN. */
@@ -24,13 +23,12 @@
 struct stream_files {
     pthread_mutex_t lock;
     bool has_option;
-    uint64_t rate_min; /* STREAM_RATE_MIN, or 0 in tests */
-    enum service_rules rules;
+    uint64_t rate_min;         /* STREAM_RATE_MIN, or 0 in tests */
     struct stream_file *files; /* the open ones; without the option, only core dumps */
     _Atomic uint32_t count;
 };
 
-void stream_files_init(struct stream_files *t, bool has_option, enum service_rules rules);
+void stream_files_init(struct stream_files *t, bool has_option);
 void stream_files_deinit(struct stream_files *t);
 
 /* @handle: 0 if the new descriptor cannot be buffered for reasons other than its @flags. */

@@ -8,7 +8,6 @@
 #ifndef FS_FUSE_TABLES_TAKEOVER_MOUNT_H
 #define FS_FUSE_TABLES_TAKEOVER_MOUNT_H
 
-#include <assert.h>
 #include <stdatomic.h>
 #include <stdint.h>
 
@@ -20,22 +19,16 @@ enum {
     KEPT_MORE_HELD_MAX = 1024, /* further ones; normally one per file, or per O_DIRECT writer */
     KEPT_INIT_MAX = 256,       /* bytes; a FUSE_INIT request has 104 and its reply 80 */
     KEPT_LOCKS_MAX = 32768,    /* lock owners, including those that wait for their first lock */
-    KEPT_CORES_MAX = 16,       /* concurrent core dumps of versions up to 0.14.1 */
     /* Only the latest are saved; the directory of an older entry may get two node IDs. */
     KEPT_NODES_MAX = 4096,
 };
 
 /* The state of a lost lock on SQLite's main file (fs/fuse/locks/lost_databases.h). */
-enum lock_notice {
-    LOCK_OF_OLDER_DAEMON, /* version 1.0.0 or older has made the entry */
-    LOCK_UNNOTICED,
-    LOCK_NOTICED,
-};
+enum lock_notice : uint8_t { LOCK_UNNOTICED = 1, LOCK_NOTICED = 2 };
 
 /* An entry of fs/fuse/tables/locked.h. */
 struct takeover_lock {
     _Atomic bool is_taken;
-    /* These three are in the padding of version 1.0.0. */
     _Atomic uint8_t notice;    /* enum lock_notice */
     _Atomic uint8_t relied_on; /* with LOCK_NOTICED: the parts that its owner has not unlocked */
     uint32_t lost_pid;         /* with LOCK_NOTICED */
@@ -46,11 +39,6 @@ struct takeover_lock {
     _Atomic uint16_t local; /* the masks of struct local_locks; `exclusive` is the upper byte */
     uint32_t local_pid;
 };
-static_assert(sizeof(struct takeover_lock) == 48, "the local locks are in the padding of 0.14.2");
-
-/* Added to the layout number once the mount has state of fs/fuse/sqlite/. Versions up to 0.14.2
- * would ignore that state, so they must not continue the mount. */
-#define TAKEOVER_HAS_SQLITE (UINT64_C(1) << 49)
 
 /* An inode that has got a new node ID (fs/fuse/tables/inode_refs.h). */
 struct takeover_node {
@@ -85,7 +73,7 @@ struct takeover_mount {
     _Atomic bool is_quiet;    /* the previous daemon exited with no reply outstanding */
     _Atomic uint64_t handles; /* the last file handle that was issued */
     struct takeover_init init;
-    _Atomic uint64_t cores[KEPT_CORES_MAX]; /* their handles, whose buffers are lost; 0: free */
+    uint64_t reserved[16];
     struct takeover_lock locks[KEPT_LOCKS_MAX];
     _Atomic uint32_t node_next; /* index of the next entry to write */
     struct takeover_node nodes[KEPT_NODES_MAX];

@@ -55,8 +55,8 @@ struct sim_call {
     int error;             /* as a positive errno */
     bool is_submitted, is_cancelled, began_stopped;
     bool is_fetching;
-    _Atomic bool is_held; /* a read in WAIT_CONFIRMATION */
-    uint64_t size_before; /* of the file in the reference, when a read began */
+    _Atomic bool is_held;           /* a read in WAIT_CONFIRMATION */
+    uint64_t size_before;           /* of the file in the reference, when a read began */
     uint64_t streamed[SIM_STREAMS]; /* the returned bytes when it began */
 
     uint64_t slot;               /* in which the reference has applied it; 0: none */
@@ -139,11 +139,11 @@ struct sim {
 };
 
 extern struct sim sim;
-/* Set before sim_init(): the files are in the root directory, which needs LEVEL_FILE_CLAIMS. */
+/* Set before sim_init(): the files are in the root directory. */
 extern bool sim_claims_files;
-/* Set before sim_init(): the cluster begins at LEVEL_FOURTH, not at the current feature level. */
+/* Set before sim_init(): the cluster begins at LEVEL_FLOOR, not at the current feature level. */
 extern bool sim_begins_old;
-/* Set before sim_init(): the mount has the option `relaxed`, which needs LEVEL_LATE_CHANGES. */
+/* Set before sim_init(): the mount has the option `relaxed`. */
 extern bool sim_is_relaxed;
 
 void sim_check(bool condition, const char *what);

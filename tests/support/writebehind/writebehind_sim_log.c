@@ -32,7 +32,6 @@ bool sim_claims_files, sim_begins_old, sim_is_relaxed;
 /* SIM_OVERWRITE and SIM_TOUCH begin with the ID 0. */
 static void prepare_relaxed(struct store_fixture *f)
 {
-    store_fixture_require(f, LEVEL_LATE_CHANGES);
     for (int i = 0; i < SIM_DIRS; i++) {
         const struct fs_command touch = {
             .op = FS_SETATTR, .ino = sim.files[i], .set = FS_SET_ATIME};
@@ -43,10 +42,8 @@ static void prepare_relaxed(struct store_fixture *f)
 
 static void begin_store(struct store_fixture *f, unsigned flags)
 {
-    store_fixture_init_at_with(f, 2, LEVEL_FIRST, flags);
+    store_fixture_init_at_with(f, 2, sim_begins_old ? LEVEL_FLOOR : level_known(), flags);
     store_fixture_as(f, SIM_OTHER);
-    uint32_t level = test_level(sim_claims_files ? LEVEL_FILE_CLAIMS : LEVEL_FIFTH);
-    store_fixture_raise(f, sim_begins_old ? LEVEL_FOURTH : level);
     for (int i = 0; i < SIM_DIRS; i++) {
         sim.dirs[i] = made(op_mkdir(f, FS_ROOT_INO, i ? "b" : "a", 0777));
         uint64_t home = sim_claims_files ? FS_ROOT_INO : sim.dirs[i];
@@ -147,7 +144,7 @@ void sim_propose_other_yield(void)
 void sim_propose_rise(void)
 {
     struct ready_list ready;
-    struct fs_command c = raise_level_command(sim.reference.store, test_level(LEVEL_FIFTH), &ready);
+    struct fs_command c = raise_level_command(sim.reference.store, level_known(), &ready);
     sim_propose_other(&c);
 }
 

@@ -168,12 +168,8 @@ static mode_t mode_after_append_by(bool is_member)
     return mode_of("f");
 }
 
-Test(rights, from_level_3_on_only_group_members_keep_sgid)
+Test(rights, only_group_members_keep_sgid)
 {
-    stop();
-    start_with(&(struct local_backend_config){.old_level = LEVEL_FIRST});
-    cr_expect_eq(mode_after_append_by(false), 02644);
-    local_backend_require(backend, test_level(LEVEL_SECOND));
     cr_expect_eq(mode_after_append_by(true), 02644);
     cr_expect_eq(mode_after_append_by(false), 0644);
 }
@@ -204,7 +200,6 @@ static mode_t mode_after_chgrp(gid_t old_gid, gid_t gid)
 
 Test(rights, sgid_depends_on_the_group_at_apply)
 {
-    local_backend_require(backend, LEVEL_FOURTH);
     cr_expect_eq(mode_after_chgrp(USER + 1, USER), 02644);
     cr_expect_eq(mode_after_chgrp(USER, USER + 1), 0644);
 }
@@ -216,7 +211,6 @@ static int set_suid(const char *name)
 
 Test(rights, a_chmod_fails_if_the_owner_changes_before_it_is_applied)
 {
-    local_backend_require(backend, LEVEL_FOURTH);
     make("f", USER, 0755);
     uint64_t ino = ino_of("f");
     pid_t process = begin_as(USER, set_suid, "f");

@@ -9,7 +9,6 @@
 
 #include <linux/fuse.h>
 
-#include "base/level.h"
 #include "fs/fuse/browse/browse.h"
 #include "fs/fuse/browse/browse_read.h"
 #include "tests/support/local_backend.h"
@@ -38,8 +37,7 @@ static void apply(enum fs_op op)
 
 static void start(void)
 {
-    backend =
-        local_backend_start(&(struct local_backend_config){.workers = 1, .level_min = LEVEL_SIXTH});
+    backend = local_backend_start(&(struct local_backend_config){.workers = 1});
     cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
     live_fd = open("file", O_RDWR | O_CREAT, 0600);
     cr_assert_eq(write(live_fd, "live", 4), 4);
@@ -84,17 +82,6 @@ Test(browse, the_list_waits_for_the_commands_that_change_it)
     uint64_t read = local_backend_looked_at(backend).inos[0];
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
         cr_expect(read != 0 && touched_by(&(struct fs_command){.op = ops[i]}).inos[0] == read);
-}
-
-Test(browse_old_level, the_list_appears_with_feature_level_6, .timeout = 300)
-{
-    backend = local_backend_start(&(struct local_backend_config){.old_level = LEVEL_FIFTH});
-    cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
-    cr_expect(access(".paxfs/snapshots", F_OK) < 0 && errno == ENOENT);
-    local_backend_require(backend, LEVEL_SIXTH);
-    cr_expect_eq(access(".paxfs/snapshots", F_OK), 0);
-    cr_assert_eq(chdir("/"), 0);
-    local_backend_stop(backend);
 }
 
 Test(browse_intercept, filters_a_batch_of_forgets)

@@ -424,9 +424,8 @@ Test(frontend_lock, whoever_lost_one_with_the_session_gets_eio_until_it_is_close
     cr_expect(copy_file_range(locked, &(off_t){0}, quiet, &(off_t){9}, 1, 0) < 0 && errno == EIO);
     cr_expect_eq(lock(locked, FLOCK, F_WRLCK, false), EIO);
     /* A fence also stops the other descriptors of the owner's service. */
-    const int error = store_level(local_backend_store(b)) >= LEVEL_SEVENTH ? EIO : 0;
-    cr_expect_eq(write(quiet, "z", 1) == 1 ? 0 : errno, error);
-    cr_expect_eq(write(gone, "z", 1) == 1 ? 0 : errno, error);
+    cr_expect(write(quiet, "z", 1) < 0 && errno == EIO);
+    cr_expect(write(gone, "z", 1) < 0 && errno == EIO);
     close(locked);
     locked = open("file", O_RDWR);
     cr_expect_eq(write(locked, "x", 1), 1);

@@ -63,8 +63,7 @@ TestSuite(frontend_mount, .fini = stop, .timeout = 300);
 Test(frontend_mount, the_default_backend_is_at_the_current_level)
 {
     start_in(&at_once);
-    cr_expect_eq(store_level(local_backend_store(backend)),
-                 getenv("PAXFS_OLDEST_LEVELS") ? LEVEL_FIRST : level_known());
+    cr_expect_eq(store_level(local_backend_store(backend)), level_known());
 }
 
 static void write_whole(const char *path, const char *text)
@@ -231,13 +230,9 @@ static void do_names(void)
     expect_errno(EEXIST, rename_with("two", "three", RENAME_NOREPLACE));
     cr_expect_eq(rename_with("two", "three", RENAME_EXCHANGE), 0);
     expect_whole("three", "two");
-    if (store_level(local_backend_store(backend)) < LEVEL_SECOND) {
-        expect_errno(EINVAL, rename_with("two", "three", RENAME_WHITEOUT));
-    } else {
-        cr_expect_eq(rename_with("two", "moved", RENAME_WHITEOUT), 0);
-        cr_expect(stat("two", &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == 0);
-        cr_expect_eq(rename("moved", "two"), 0);
-    }
+    cr_expect_eq(rename_with("two", "moved", RENAME_WHITEOUT), 0);
+    cr_expect(stat("two", &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == 0);
+    cr_expect_eq(rename("moved", "two"), 0);
     cr_expect_eq(rename("two", "three"), 0);
     expect_whole("three", "one");
     cr_expect_eq(link("three", "d/four"), 0);

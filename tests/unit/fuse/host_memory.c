@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "base/level.h"
 #include "fs/fuse/locks/host_memory.h"
 #include "tests/support/local_backend.h"
 
@@ -121,15 +120,12 @@ Test(host_memory, does_not_affect_other_files)
     close(fd);
 }
 
-/* From LEVEL_SEVENTH on, a lock outlives its session, and a revocation would fence all files of
- * this process. Breaking the lock affects only the database. */
+/* A lock outlives its session, and a revocation would fence all files of this process.
+ * Breaking the lock affects only the database. */
 static void lose_lock(int fd)
 {
     const struct fs_command c = {.op = FS_LOCK_BREAK, .ino = ino_of(fd)};
-    if (store_level(local_backend_store(backend)) >= LEVEL_SEVENTH)
-        cr_assert_eq(local_backend_apply(backend, &c).error, 0);
-    else
-        (void)local_backend_expire(backend, &(struct fs_command){.op = FS_FORGET});
+    cr_assert_eq(local_backend_apply(backend, &c).error, 0);
 }
 
 Test(host_memory, losing_the_lock_fences_writes_to_the_sqlite_wal)
@@ -150,7 +146,6 @@ Test(host_memory, losing_the_lock_fences_writes_to_the_sqlite_wal)
 static void expect_unwritable_after_takeover(const char *memory_name, off_t place,
                                              const char *data_name)
 {
-    local_backend_require(backend, LEVEL_SEVENTH);
     int memory = make(memory_name), data = make(data_name);
     cr_assert_eq(share_at(memory, place), 0);
     struct fs_command take = {.op = FS_LOCK, .ino = ino_of(memory)};
@@ -212,7 +207,6 @@ Test(host_memory, is_found_in_the_store_for_a_caller_with_pid_0)
         {"c-tshm", "c-wal", 0, true},      {"d-tshm", NULL, PLACE, false},
     };
     struct look look;
-    local_backend_require(backend, LEVEL_THIRD); /* files know their directory */
     cr_assert_eq(look_init(&look, local_backend_store(backend), NULL), 0);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct fs_lock lock = {.start = cases[i].byte, .end = cases[i].byte};

@@ -59,7 +59,7 @@ Test(locked, a_lock_of_an_ended_session_is_lost_even_if_its_reply_is_late)
     locked_free(l);
 }
 
-/* Version 0.3.0 left such an entry for each file with lost changes. */
+/* locked_retire() leaves such an entry. */
 Test(locked, an_inherited_loss_fails_all_handles_that_were_open)
 {
     const struct locked_key held = {1, 10, 100};

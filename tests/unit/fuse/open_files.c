@@ -86,6 +86,19 @@ Test(open_files, resent_requests_count_once)
     cr_expect_eq(memory.end, 3);
 }
 
+Test(open_files, a_writer_that_was_not_saved_is_added_at_its_next_write)
+{
+    const struct {
+        struct fuse_in_header in;
+        struct fuse_write_in body;
+    } request = {{.opcode = FUSE_WRITE, .nodeid = INO}, {.fh = 10}};
+    open_files_on_request(table, &request.in, APPLIED);
+    open_files_on_request(table, &request.in, APPLIED);
+    cr_expect(open_files_may_map(table, INO));
+    release(10);
+    cr_expect_not(open_files_may_map(table, INO));
+}
+
 Test(open_files, a_write_only_descriptor_cannot_be_mapped_unless_its_mode_is_unknown)
 {
     create(2);

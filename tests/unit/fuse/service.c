@@ -13,21 +13,21 @@
 #define POD   "/kubepods/burstable/pod0f1e2d3c-1111-2222-3333-44445555666"
 #define SLURM "/system.slice/node1_slurmstepd.scope"
 
-static struct service identify(const char *path, uint32_t login_uid, enum service_rules rules)
+static struct service identify(const char *path, uint32_t login_uid)
 {
     char text[512];
     snprintf(text, sizeof text, "2:cpu:/elsewhere\n1:name=systemd:/\n0::%s\n", path);
-    return service_of_cgroups(text, login_uid, rules);
+    return service_of_cgroups(text, login_uid);
 }
 
 static uint16_t service_of(const char *path)
 {
-    return identify(path, LOGIN_UID_NONE, SERVICE_RULES_CURRENT).number;
+    return identify(path, LOGIN_UID_NONE).number;
 }
 
 static uint16_t service_of_text(const char *text)
 {
-    return service_of_cgroups(text, LOGIN_UID_NONE, SERVICE_RULES_CURRENT).number;
+    return service_of_cgroups(text, LOGIN_UID_NONE).number;
 }
 
 Test(service, the_subgroups_of_a_unit_a_container_or_a_pod_are_one_service)
@@ -81,7 +81,7 @@ Test(service, a_process_that_may_belong_to_any_service_is_unidentified)
     cr_expect_eq(service_of_text("1:name=systemd:/system.slice/a.service\n"), SERVICE_ANY);
     cr_expect_eq(service_of_text("0::/system.slice/trunc"), SERVICE_ANY);
     cr_expect_eq(service_of_text(""), SERVICE_ANY);
-    cr_expect_eq(service_of_thread(0, SERVICE_RULES_CURRENT).number, SERVICE_ANY);
+    cr_expect_eq(service_of_thread(0).number, SERVICE_ANY);
 }
 
 Test(service, the_line_of_cgroup_v2_may_be_the_only_one)
@@ -92,26 +92,24 @@ Test(service, the_line_of_cgroup_v2_may_be_the_only_one)
 Test(service, a_session_is_identified_only_if_its_user_has_logged_in)
 {
     const char *session = "/user.slice/user-106.slice/session-7.scope";
-    cr_expect_eq(identify(session, 106, SERVICE_RULES_CURRENT).number, service_of(session));
+    cr_expect_eq(identify(session, 106).number, service_of(session));
     cr_expect_neq(service_of(session), SERVICE_ANY);
-    cr_expect_eq(identify(session, 0, SERVICE_RULES_CURRENT).number, SERVICE_ANY);
-    cr_expect_neq(identify("/user.slice/user-106.slice/user@106.service", 0, SERVICE_RULES_CURRENT)
-                      .number,
-                  SERVICE_ANY);
+    cr_expect_eq(identify(session, 0).number, SERVICE_ANY);
+    cr_expect_neq(identify("/user.slice/user-106.slice/user@106.service", 0).number, SERVICE_ANY);
 }
 
-/* Version 0.9.0 hashed these parts of the paths. */
-Test(service, the_old_rules_give_the_numbers_of_inherited_locks)
+/* The next daemon inherits these numbers in locks and handles. */
+Test(service, the_number_is_the_hash_of_the_cut_path)
 {
     static const char *const cuts[][2] = {
-        {"/libpod_parent/libpod-" ID "/workers", "/libpod_parent/libpod-" ID "/workers"},
-        {"/libpod_parent/libpod-" ID "/init.scope/a", "/libpod_parent/libpod-" ID "/init.scope"},
-        {SLURM "/job_41/step_0", SLURM},
+        {"/libpod_parent/libpod-" ID "/init.scope/a", "/libpod_parent/libpod-" ID},
+        {SLURM "/job_41/step_0", SLURM "/job_41"},
         {"/docker/" ID "/init.scope", "/docker/" ID},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cuts); i++)
-        cr_expect_eq(identify(cuts[i][0], LOGIN_UID_NONE, SERVICE_RULES_OLD).number,
-                     1 + XXH3_64bits(cuts[i][1], strlen(cuts[i][1])) % UINT16_MAX, "%s", cuts[i][0]);
+        cr_expect_eq(service_of(cuts[i][0]),
+                     1 + XXH3_64bits(cuts[i][1], strlen(cuts[i][1])) % UINT16_MAX, "%s",
+                     cuts[i][0]);
 }
 
 Test(service, the_unit_is_the_name_at_which_the_path_is_cut)
@@ -127,7 +125,7 @@ Test(service, the_unit_is_the_name_at_which_the_path_is_cut)
         {"/", ""},
     };
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        struct service service = identify(names[i][0], LOGIN_UID_NONE, SERVICE_RULES_CURRENT);
+        struct service service = identify(names[i][0], LOGIN_UID_NONE);
         cr_expect_str_eq(service.unit, names[i][1]);
     }
 }

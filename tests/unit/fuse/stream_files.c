@@ -12,7 +12,7 @@ static int flags = O_WRONLY;
 
 static void start(void)
 {
-    stream_files_init(&files, true, SERVICE_RULES_CURRENT);
+    stream_files_init(&files, true);
 }
 
 static void stop(void)

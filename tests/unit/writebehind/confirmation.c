@@ -16,7 +16,7 @@ static uint64_t dir, file, generation, used; /* `used`: the host's highest seque
 static void setup(void)
 {
     store_fixture_init_cluster(&f, 2);
-    store_fixture_require(&f, LEVEL_FOURTH);
+    store_fixture_require(&f, LEVEL_FLOOR);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     file = made(op_create(&f, dir, "file", 0666, 0));
     cr_assert_eq(op_claim(&f, dir).error, 0);

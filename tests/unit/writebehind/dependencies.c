@@ -11,19 +11,14 @@
 static struct store_fixture f;
 static uint64_t dir, file, other, generation;
 
-static void setup_at(uint32_t level)
+static void setup(void)
 {
-    store_fixture_init_at(&f, 1, level);
+    store_fixture_init_at(&f, 1, level_known());
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0777));
     other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
     file = made(op_create(&f, dir, "f", 0666, 0));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     generation = f.store->claims->last;
-}
-
-static void setup(void)
-{
-    setup_at(test_level(LEVEL_FOURTH));
 }
 
 static void teardown(void)
@@ -118,7 +113,6 @@ Test(dependencies, name_the_directory_that_a_walk_has_reached)
 Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
 {
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-    store_fixture_require(&f, LEVEL_FILE_CLAIMS);
     cr_assert_eq(op_claim(&f, file).error, 0);
     const struct fs_command cases[] = {
         {.op = FS_WRITE, .ino = file, .flags = FS_WRITE_KILL_PRIV},
@@ -139,20 +133,13 @@ Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
         cr_expect(find(cases[i], generation).is_claimed, "%zu", i);
 }
 
-Test(dependencies, a_rename_counts_for_its_target_only_from_level_15_on)
+Test(dependencies, a_rename_counts_for_its_target)
 {
-    teardown();
-    setup_at(LEVEL_FILE_CLAIMS - 1);
     struct fs_command c = {.op = FS_RENAME, .parent = dir, .name = "f", .name_size = 1};
     c.new_parent = other;
     c.new_name = "g";
     c.new_name_size = 1;
-    for (uint32_t level = LEVEL_FILE_CLAIMS - 1; level <= level_known(); level++) {
-        cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-        store_fixture_require(&f, level);
-        cr_assert_eq(op_claim(&f, dir).error, 0);
-        cr_expect_eq(find(c, generation).dir, level < LEVEL_FILE_CLAIMS ? dir : other);
-    }
+    cr_expect_eq(find(c, generation).dir, other);
 }
 
 /* As for a durable change, which is examined without regard to claims. */
@@ -184,7 +171,6 @@ Test(dependencies, name_no_generation_for_a_file_whose_own_claim_has_ended)
     const struct fs_command write = {.op = FS_WRITE, .ino = file};
     const struct fs_command unlink = {.op = FS_UNLINK, .parent = dir, .name = "f", .name_size = 1};
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-    store_fixture_require(&f, LEVEL_FILE_CLAIMS);
     cr_assert_eq(op_claim(&f, file).error, 0);
     cr_expect_eq(dir_generation(write), 0, "the directory is not claimed");
     cr_assert_eq(op_claim(&f, dir).error, 0);

@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/local_backend.h"
@@ -61,8 +60,7 @@ static uint64_t apply(struct fs_command c)
 /* The buffer belongs to the node of local_backend_apply(), which has claimed "dir". */
 static void setup(void)
 {
-    backend = local_backend_start(
-        &(struct local_backend_config){.lends_nothing = true, .level_min = LEVEL_FOURTH});
+    backend = local_backend_start(&(struct local_backend_config){.lends_nothing = true});
     local_backend_unmount(backend);
     struct store *store = local_backend_store(backend);
     dir = apply(named(FS_MKDIR, FS_ROOT_INO, "dir"));

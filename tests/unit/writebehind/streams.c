@@ -150,9 +150,8 @@ Test(streams, a_failed_core_dump_fails_only_its_descriptor)
 {
     request.stream.role = STREAM_CORE_WRITE;
     streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
-    streams_fail_core(streams, HANDLE + 1);
     cr_expect_eq(streams_handle_error(streams, HANDLE), ENOSPC);
-    cr_expect_eq(streams_handle_error(streams, HANDLE + 1), EIO);
+    cr_expect_eq(streams_handle_error(streams, HANDLE + 1), 0);
     cr_expect_eq(streams_list_refusals(streams, (struct stream_refusal[STREAM_ENTRIES_MAX]){0}), 0);
 }
 

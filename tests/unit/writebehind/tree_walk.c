@@ -21,7 +21,7 @@ static uint32_t claims, synchronous;
 static void setup(void)
 {
     store_fixture_init_cluster(&f, FIXTURE_HOSTS);
-    store_fixture_require(&f, LEVEL_NINTH);
+    store_fixture_require(&f, LEVEL_FLOOR);
     home = made(op_mkdir(&f, FS_ROOT_INO, "home", 0777));
     tree = made(op_mkdir(&f, home, "tree", 0777));
     neighbor = made(op_mkdir(&f, home, "neighbor", 0777));

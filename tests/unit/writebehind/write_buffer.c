@@ -42,7 +42,7 @@ static void close_buffer(void)
 static void setup(void)
 {
     store_fixture_init_cluster(&f, 2);
-    store_fixture_require(&f, LEVEL_FOURTH);
+    store_fixture_require(&f, LEVEL_FLOOR);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     memory = memfd_create("ahead", MFD_CLOEXEC);
@@ -640,7 +640,7 @@ Test(write_buffer, is_not_combined_with_a_snapshot_that_lacks_late_changes)
 {
     struct store_reader *old;
     cr_assert_eq(op_yield(&f, generation(), 1).error, 0);
-    store_fixture_require(&f, LEVEL_LATE_CHANGES);
+    store_fixture_require(&f, LEVEL_FLOOR);
     cr_assert_eq(op_claim(&f, dir).error, 0);
     struct fs_command write = return_first_write();
     write.late = (struct fs_late){generation(), 1, f.slot};
@@ -735,7 +735,7 @@ Test(write_buffer, rejects_changes_while_the_store_lacks_dropped_changes)
     cr_assert_eq(write_buffer_drop(buffer, 2), 0);
     close_buffer();
     store_fixture_init_cluster(&f, 2);
-    store_fixture_require(&f, LEVEL_FOURTH);
+    store_fixture_require(&f, LEVEL_FLOOR);
     dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
     cr_assert_eq(op_claim(&f, dir).error, 0);
     open_buffer();
