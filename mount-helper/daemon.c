@@ -20,8 +20,8 @@
 #include "base/limits.h"
 #include "base/programs.h"
 #include "mount-helper/holder/displaced.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "mount-helper/holder/holding.h"
-#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "state/config.h"
 #include "rpc/admin.h"
@@ -139,7 +139,7 @@ int daemon_probe(const char *state_dir)
  * could not start while this function has the lock. */
 static bool is_taken(const char *state_dir)
 {
-    if (next_daemon_holder(state_dir) != 0)
+    if (holder_lock_owner(state_dir) != 0)
         return true;
     int lock = config_lock(state_dir);
     if (lock >= 0)
@@ -218,7 +218,7 @@ static int probe_next(const char *state_dir, unsigned seconds, const volatile in
     uint64_t deadline = clock_now_ns() + seconds * NS_PER_S;
     for (;;) {
         int rc = daemon_probe(state_dir);
-        pid_t holder = rc == -ENOENT ? next_daemon_holder(state_dir) : 0;
+        pid_t holder = rc == -ENOENT ? holder_lock_owner(state_dir) : 0;
         if (holder == 0)
             return rc;
         if (interrupted && *interrupted) {

@@ -76,7 +76,7 @@ static bool is_word(const char *text, size_t size, const char *word)
 }
 
 /* Writes the @size bytes of @options, and adds those that a mount over a network needs. Omits
- * `remount`, and the carriage return that version 0.3.0 could leave after an option. */
+ * `remount`, and a carriage return after an option. */
 static void put_options(FILE *out, const char *options, size_t size, bool is_escaped)
 {
     bool has[ARRAY_COUNT(always)] = {false};

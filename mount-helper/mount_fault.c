@@ -16,17 +16,13 @@
 /* The mount learns of the end of a fence one tick later than the store. */
 enum { CHECKS = 10, CHECK_US = 50000 };
 
-/* The status also has a reason `host_fenced` for each other fenced host. Up to version 0.14.1, a
- * reason has no `member`, but its text begins with the name. */
+/* The status also has a reason `host_fenced` for each other fenced host. */
 static bool is_own_fault(const msgpack_object *status, const msgpack_object *reason)
 {
     char code[32], own[MEMBER_NAME_MAX + 1], member[MEMBER_NAME_MAX + 1];
-    char text[ADVICE_SIZE];
-    admin_get_text(reason, "text", text, sizeof text, "");
-    text[strcspn(text, " ")] = '\0';
     admin_get_text(admin_get(status, "node"), "name", own, sizeof own, "");
     admin_get_text(reason, "code", code, sizeof code, "");
-    admin_get_text(reason, "member", member, sizeof member, text);
+    admin_get_text(reason, "member", member, sizeof member, "");
     return strcmp(code, "mount_stopped") == 0 ||
            (strcmp(code, "host_fenced") == 0 && strcmp(member, own) == 0);
 }

@@ -19,7 +19,6 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
-#include "base/level.h"
 #include "base/limits.h"
 #include "base/linux/fusermount.h"
 #include "base/text/complain.h"
@@ -28,9 +27,9 @@
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
 #include "mount-helper/holder/displaced.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
-#include "mount-helper/next_daemon.h"
 #include "mount-helper/user_mount.h"
 #include "base/text/advice.h"
 #include "state/config.h"
@@ -74,14 +73,14 @@ static bool is_disconnected(const struct mountinfo *mount)
 }
 
 /* No daemon listens, but a holder may be keeping the mount for the next one. The daemon's lock
- * reveals an old holder that cannot be recognized. The probe comes first, which gives systemd the
+ * reveals a holder that could not take its own. The probe comes first, which gives systemd the
  * time to replace a holder. A holder mounts again only after it has released the mount. */
 static bool is_in_takeover(const struct mountinfo *mount)
 {
     char lock[PATH_MAX + sizeof "/lock"];
     snprintf(lock, sizeof lock, "%s/lock", mount->source);
     return !daemon_holder(getpid()) && !is_disconnected(mount) &&
-           (next_daemon_holder(mount->source) != 0 || disk_is_locked(lock));
+           (holder_lock_owner(mount->source) != 0 || disk_is_locked(lock));
 }
 
 /* True unless it is known that no daemon serves this mount: one taken for dead is aborted, and its
@@ -242,20 +241,6 @@ static void raise_read_ahead(const char *path)
     write_read_ahead(path, READ_AHEAD_KIB);
 }
 
-/* Returns an option that the daemon's @reply does not confirm, or NULL. */
-static const char *ignored_option(const struct mount_options *o, const msgpack_object *reply)
-{
-    if (o->cache_none && !admin_get_bool(reply, "cache_none", false))
-        return "cache=none";
-    if (o->is_buffered && !admin_get_bool(reply, "buffered", false))
-        return "the option buffered";
-    if (o->is_relaxed && !admin_get_bool(reply, "relaxed", false))
-        return "the option relaxed";
-    if (o->is_parallel && !admin_get_bool(reply, "parallel", false))
-        return "the option parallel";
-    return o->fallback_ns != admin_get_u64(reply, "fallback_ns", 0) ? "fallback=" : NULL;
-}
-
 /* Give the daemon the mounted descriptor. 0, or -errno with @error. */
 static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name_probe,
                      enum uring_probe uring_probe, char *error, size_t error_size)
@@ -288,15 +273,6 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     if (response.error[0]) {
         snprintf(error, error_size, "%s", response.error);
         rc = -EIO;
-    } else if (ignored_option(&m->options, &response.result)) {
-        snprintf(error, error_size,
-                 "the running daemon is too old for %s; run '%s' and mount again",
-                 ignored_option(&m->options, &response.result), COMMAND("restart"));
-        rc = -EOPNOTSUPP;
-    } else if (admin_get_bool(&response.result, "relaxed_inactive", false)) {
-        complain("warning: the option relaxed has no effect until the cluster has feature level "
-                 "%d; upgrade all hosts, then run %s",
-                 LEVEL_LATE_CHANGES, COMMAND("upgrade finish"));
     }
     admin_response_deinit(&response);
     return rc;

@@ -66,15 +66,7 @@ bool next_daemon_is_broken(pid_t holder)
     return cause[0] != '\0';
 }
 
-static bool has_argument(pid_t pid, const char *argument, const char *state_dir)
-{
-    (void)pid;
-    return strcmp(argument, state_dir) == 0;
-}
-
-/* Up to version 0.14.1, a holder takes no lock, and it outlives an upgrade of its daemon. */
 pid_t next_daemon_holder(const char *state_dir)
 {
-    pid_t holder = holder_lock_owner(state_dir);
-    return holder != 0 ? holder : processes_search(HOLDER_NAME, has_argument, state_dir);
+    return holder_lock_owner(state_dir);
 }

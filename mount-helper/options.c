@@ -266,7 +266,7 @@ void options_print(const struct mount_options *o, char *text, size_t room)
         size += snprintf(text + size, room - (size_t)size, ",relaxed");
     if (o->is_parallel && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",parallel");
-    if (o->fallback_ns > 0 && (size_t)size < room) /* older programs refuse the option */
+    if (o->fallback_ns > 0 && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",fallback=%llu.%09llu",
                          (unsigned long long)(o->fallback_ns / NS_PER_S),
                          (unsigned long long)(o->fallback_ns % NS_PER_S));

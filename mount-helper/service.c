@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <signal.h>
 #include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -13,7 +12,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/disk.h"
 #include "base/escape.h"
 #include "mount-helper/holder/holder.h"
 
@@ -170,18 +168,6 @@ int service_stop(const struct service *s)
     return systemctl(s, "stop");
 }
 
-/* Whether the holder was started by a unit that leaves the daemon running when the holder exits. */
-static bool leaves_daemon(pid_t holder)
-{
-    static const char wanted[] = HOLDER_KILL_MODE_VARIABLE "=process";
-    static char environment[1 << 16];
-    char path[64];
-    size_t size = 0;
-    snprintf(path, sizeof path, "/proc/%d/environ", (int)holder);
-    return disk_read_all(path, environment, sizeof environment, &size) == 0 &&
-           memmem(environment, size, wanted, sizeof wanted);
-}
-
 bool service_has_old_holder(const struct service *s, pid_t holder)
 {
     char pid[64], environment[4096], path[64];
@@ -194,14 +180,10 @@ bool service_has_old_holder(const struct service *s, pid_t holder)
     snprintf(path, sizeof path, "/proc/%d/exe", (int)holder);
     if (readlink(path, program, sizeof program - 1) < 0)
         return false;
-    return !leaves_daemon(holder) || strstr(program, " (deleted)");
+    return strstr(program, " (deleted)");
 }
 
-int service_replace_holder(const struct service *s, pid_t holder)
+int service_replace_holder(const struct service *s, pid_t)
 {
-    if (leaves_daemon(holder))
-        return systemctl(s, "restart");
-    /* On any other signal, this holder would end the daemon before systemd starts the next holder.
-     */
-    return kill(holder, SIGKILL) < 0 ? -errno : 0;
+    return systemctl(s, "restart");
 }

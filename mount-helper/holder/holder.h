@@ -1,9 +1,9 @@
 /* mount-helper/holder/holder.h: the protocol between a daemon and its supervisor, paxfs-holder.
  *
  * A FUSE mount stays alive as long as any process has its /dev/fuse descriptor open. The holder
- * (mount-helper/holder/paxfs-holder.c) is a small process that starts the daemon and keeps a copy of that
- * descriptor. When the daemon crashes or exits to restart, the holder starts the next daemon and
- * passes it the descriptor and the shared memory. */
+ * (mount-helper/holder/paxfs-holder.c) is a small process that starts the daemon and keeps a copy
+ * of that descriptor. When the daemon crashes or exits to restart, the holder starts the next
+ * daemon and passes it the descriptor and the shared memory. */
 #ifndef MOUNT_HELPER_HOLDER_HOLDER_H
 #define MOUNT_HELPER_HOLDER_HOLDER_H
 
@@ -25,7 +25,7 @@ enum {
     HOLDER_SOCKET = 3, /* connects to the holder; closes when the daemon exits */
     HOLDER_MEMORY,     /* the takeover state, shared by all daemons; opaque to the holder */
     HOLDER_DEVICE,     /* /dev/fuse of the mount that the previous daemon served */
-    HOLDER_AHEAD,      /* the write-behind buffer; an older holder does not pass it */
+    HOLDER_AHEAD,      /* the write-behind buffer */
 };
 
 /* A daemon exits with this code to be restarted immediately. A holder exits with it so that the
@@ -45,10 +45,10 @@ enum holder_message {
     HOLDER_DROP = 'd',    /* the mount is gone */
     HOLDER_MOUNT = 'm',   /* end the held mount and mount again */
     HOLDER_HEALTHY = 'w', /* the takeover succeeded */
-    HOLDER_DEPOSIT = 's', /* the daemon will not outlive the holder: give the manager the mount */
     HOLDER_STAY = 'y',    /* from now on, restart a crashed daemon even if no mount is held */
     HOLDER_LEAVE = 'l',   /* the daemon is stopping: cancels HOLDER_STAY */
-    HOLDER_NOTIFY = 't' /* forward a notification to the service manager (mount-helper/holder/manager.h) */
+    HOLDER_NOTIFY =
+        't' /* forward a notification to the service manager (mount-helper/holder/manager.h) */
 };
 
 /* Maximum size of a message: one type byte, then NUL-terminated strings. HOLDER_KEEP carries the

@@ -177,11 +177,6 @@ void holding_drop(void)
     send_type(HOLDER_DROP);
 }
 
-void holding_deposit(void)
-{
-    send_type(HOLDER_DEPOSIT);
-}
-
 void holding_stay(void)
 {
     send_type(HOLDER_STAY);

@@ -1,5 +1,6 @@
-/* mount-helper/holder/holding.h: the daemon's side of the holder protocol (mount-helper/holder/holder.h). A daemon
- * that was started by hand has no holder, and most of these functions then do nothing. */
+/* mount-helper/holder/holding.h: the daemon's side of the holder protocol
+ * (mount-helper/holder/holder.h). A daemon that was started by hand has no holder, and most of
+ * these functions then do nothing. */
 #ifndef MOUNT_HELPER_HOLDER_HOLDING_H
 #define MOUNT_HELPER_HOLDER_HOLDING_H
 
@@ -33,12 +34,10 @@ bool holding_is_for_other_daemon(const char *state_dir);
 void holding_keep(int device, const char *state_dir, const char *dir, const char *options);
 /* Notifies the holder that the mount is gone. */
 void holding_drop(void);
-/* Asks the holder to give the mount to the service manager, because this daemon will exit with it.
- */
-void holding_deposit(void);
 /* Asks the holder to restart a crashed daemon even after the mount has ended. */
 void holding_stay(void);
-/* Notifies the holder that this daemon is stopping, and must not be restarted even if it crashes. */
+/* Notifies the holder that this daemon is stopping, and must not be restarted even if it crashes.
+ */
 void holding_leave(void);
 /* Continues with the holder at the other end of @socket, and sends it the mount. */
 void holding_adopt(int socket);
@@ -46,8 +45,8 @@ void holding_adopt(int socket);
 void holding_report_healthy(void);
 /* Asks the holder to end the inherited mount, which cannot be resumed, and to mount again. */
 void holding_remount(void);
-/* Sends @state to the service manager (mount-helper/holder/manager.h), through the holder if there is
- * one. */
+/* Sends @state to the service manager (mount-helper/holder/manager.h), through the holder if there
+ * is one. */
 void holding_notify(const char *state);
 
 #endif

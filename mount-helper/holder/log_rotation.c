@@ -1,6 +1,5 @@
 #include "mount-helper/holder/log_rotation.h"
 
-#include <ctype.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <string.h>
@@ -12,22 +11,13 @@
 
 #define LOG_NAME "/paxfsd.log"
 
-/* Sets @path to "" unless stderr is the log. A daemon can inherit an already rotated file from an
- * older holder: paxfsd.log.1, paxfsd.log-20261229 or a deleted one. */
+/* Sets @path to "" unless stderr is the log. */
 static void find_path(char path[PATH_MAX])
 {
     ssize_t size = readlink("/proc/self/fd/2", path, PATH_MAX - 1);
     path[size < 0 ? 0 : size] = '\0';
-    char *name = strrchr(path, '/');
-    if (!name || strncmp(name, LOG_NAME, strlen(LOG_NAME)) != 0) {
-        path[0] = '\0';
-        return;
-    }
-    char *suffix = name + strlen(LOG_NAME);
-    bool is_rotated = (suffix[0] == '.' || suffix[0] == '-') && isdigit((unsigned char)suffix[1]);
-    if (is_rotated || strcmp(suffix, " (deleted)") == 0)
-        suffix[0] = '\0';
-    if (suffix[0])
+    const char *name = strrchr(path, '/');
+    if (!name || strcmp(name, LOG_NAME) != 0)
         path[0] = '\0';
 }
 

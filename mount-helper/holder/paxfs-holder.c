@@ -270,11 +270,6 @@ static bool receive_message(struct holder *h)
     case HOLDER_HEALTHY:
         h->failures = 0;
         break;
-    case HOLDER_DEPOSIT:
-        if (!h->deposits_device)
-            manager_keep(KEEPS_DEVICE, h->device);
-        h->deposits_device = true;
-        break;
     case HOLDER_STAY:
         h->stays = true;
         break;
@@ -404,7 +399,7 @@ static bool should_restart(const struct holder *h, int status)
     if (WIFEXITED(status) && WEXITSTATUS(status) == HOLDER_EXIT_RESTART)
         return true;
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
-        return false; /* a clean stop; versions without holder support do not send HOLDER_DROP */
+        return false; /* a clean stop */
     bool is_needed = h->device >= 0 || (h->stays && WIFSIGNALED(status));
     return is_needed && h->failures <= 2 * FAILURES_MAX;
 }
@@ -479,7 +474,7 @@ static int begin(struct holder *h)
         kept[k] = kept[k] < 0 ? -1 : above_all(kept[k]);
     bool is_first = kept[KEEPS_MEMORY] < 0 || kept[KEEPS_TEXTS] < 0;
     h->device = is_first ? -1 : kept[KEEPS_DEVICE];
-    if (kept[KEEPS_DEVICE] >= 0 && !h->deposits_device) /* deposited by an older holder */
+    if (kept[KEEPS_DEVICE] >= 0 && !h->deposits_device) /* the unit has changed */
         manager_drop(KEEPS_DEVICE);
     h->memory = is_first ? new_memory("paxfs") : kept[KEEPS_MEMORY];
     h->ahead = kept[KEEPS_AHEAD] < 0 ? new_memory("ahead") : kept[KEEPS_AHEAD];

@@ -11,8 +11,8 @@ from outages import holder_stopped
 
 TIMED = True # these tests run alone
 PAUSE_MAX_S = {"crash": 2.0, "restart": 1.0}
-# A fake daemon. The first instance passes a mount to paxfs-holder and crashes. The second acts as an older
-# version without holder support, and exits normally.
+# A fake daemon. The first instance passes a mount to paxfs-holder and crashes. The second exits normally,
+# without giving the mount back.
 CRASHES_THEN_STOPS = """
 import os, signal, socket
 print(os.environ["PAXFS_HELD"], os.pread(6, 9, 0).decode(), flush=True)
@@ -341,11 +341,14 @@ def a_holder_that_could_not_lock_tries_again_for_its_next_daemon(c):
 
 
 @test(nodes=1, alone=False)
-def a_holder_without_the_lock_is_found_by_its_arguments(c):
-    """As a holder up to version 0.14.1 is."""
-    os.unlink(c.state(1, "holder.lock"))
-    with between_daemons(c, 1) as holder:
-        await_holder_in_status(c, "paxfs-holder (pid %d)" % holder)
+def a_holder_without_the_lock_keeps_the_mount_and_is_reported(c):
+    with open(c.mnt(1, "f"), "wb", 0) as kept:
+        run(PAXFS, "restart", "--state", c.state(1))
+        check("event=holder_without_lock" not in c.log(1), "a holder with the lock is reported")
+        os.unlink(c.state(1, "holder.lock"))
+        run(PAXFS, "restart", "--state", c.state(1))
+        check("event=holder_without_lock" in c.log(1), "the holder is not reported")
+        kept.write(b"data")
 
 
 @test(up=False, alone=False)
