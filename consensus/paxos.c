@@ -544,7 +544,8 @@ static void acknowledge(struct paxos *p)
 
 static void announce_departure(struct paxos *p)
 {
-    if (!p->box.others || !departures_take_notice(&p->departures, p->following.round, p->now_ns))
+    if (!p->box.others || p->following.round == 0 ||
+        !departures_take_notice(&p->departures, p->now_ns))
         return;
     struct message m = {
         .kind = MESSAGE_LEASE_ACK,
@@ -640,7 +641,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     switch (event->kind) {
     case EVENT_TICK:
         p->base.log_percent = p->config.is_arbiter ? event->log_percent : 0;
-        lease_length_on_tick(&p->leader.lease_length, event->may_shorten_lease, p->now_ns);
+        lease_length_on_tick(&p->leader.lease_length, p->now_ns);
         on_tick(p, event->is_store_idle);
         read_lease_on_reads(&p->lease, event->user_reads, event->distant_reads, p->now_ns);
         break;

@@ -8,8 +8,7 @@
 /* The start of the refusal of a host whose disk cannot hold the cluster's files. */
 #define JOIN_TOO_SMALL "the disk of this host is too small"
 /* A request with this address only compares the disk with the cluster's files. It is always
- * refused, with a reason that starts with JOIN_TOO_SMALL or JOIN_LARGE_ENOUGH. Members before
- * version 0.5.0 refuse it as an invalid address. */
+ * refused, with a reason that starts with JOIN_TOO_SMALL or JOIN_LARGE_ENOUGH. */
 #define JOIN_QUERY_ADDRESS "?"
 #define JOIN_LARGE_ENOUGH  "the disk of this host is large enough"
 /* The end of the refusal of a request that would move a member whose daemon has connected. */

@@ -194,8 +194,7 @@ static BIO_METHOD *memory_new(void)
 
 /* ---- what channels have in common ---- */
 
-/* In FIPS mode OpenSSL lacks X25519, and rejects a list that names it. All other hosts offer it
- * first, because versions up to 0.14.1 accept nothing else. */
+/* In FIPS mode OpenSSL lacks X25519, and rejects a list that names it. */
 static bool set_groups(SSL_CTX *context)
 {
     if (SSL_CTX_set1_groups_list(context, "X25519:P-256"))

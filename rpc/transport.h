@@ -136,8 +136,8 @@ void transport_answer_join(struct transport *t, struct join_request *r,
                            const struct peer_joined *answer);
 
 /* The cluster is of this level (base/level.h), 0 as long as it is not known. The messages that are
- * sent, and the programs that are let in, are of this level, and at least of LEVEL_FLOOR. What comes
- * may be of any level that this program knows. */
+ * sent, and the programs that are let in, are of this level, and at least of LEVEL_FLOOR. What
+ * comes may be of any level that this program knows. */
 void transport_set_level(struct transport *t, uint32_t level);
 
 /* Replaces the cluster ID, for the following connections. */

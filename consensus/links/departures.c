@@ -4,14 +4,10 @@
 #define STOPPING_NS (3 * REPEAT_NS)
 #define RECENT_NS   (2 * NS_PER_S) /* the start of a daemon, and the silence of its acceptor */
 
-/* A leader of release 0.12.0 or older accepts a notice only at its own ballot. */
-bool departures_take_notice(struct departures *d, uint64_t round, uint64_t now_ns)
+bool departures_take_notice(struct departures *d, uint64_t now_ns)
 {
-    if (!d->is_stopping || round == 0)
+    if (!d->is_stopping || now_ns < d->repeat_ns)
         return false;
-    if (now_ns < d->repeat_ns && round == d->announced)
-        return false;
-    d->announced = round;
     d->repeat_ns = now_ns + REPEAT_NS;
     return true;
 }

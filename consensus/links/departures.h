@@ -15,8 +15,7 @@
 struct departures {
     bool is_stopping;   /* this node has had EVENT_STOP */
     uint64_t since_ns;  /* the time of that event */
-    uint64_t announced; /* the round of its last notice */
-    uint64_t repeat_ns; /* when it sends the next one */
+    uint64_t repeat_ns; /* when it sends its next notice */
 
     struct departure {
         uint64_t node, life, received_ns;
@@ -25,8 +24,8 @@ struct departures {
     uint32_t recent;        /* includes the members that may be in the silence after a restart */
 };
 
-/* Returns true if this node must send its notice now. @round is its leader's; 0: none. */
-bool departures_take_notice(struct departures *d, uint64_t round, uint64_t now_ns);
+/* Returns true if this node must send its notice now. */
+bool departures_take_notice(struct departures *d, uint64_t now_ns);
 void departures_on_notice(struct departures *d, uint32_t from, struct departure notice);
 void departures_on_tick(struct departures *d, uint64_t now_ns);
 /* Whether the incarnation @life of @node has given its read lease back. */

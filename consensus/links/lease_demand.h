@@ -14,7 +14,7 @@
 /* The host's setting `distant-reads`. */
 enum distant_reads { DISTANT_READS_AUTO, DISTANT_READS_LOCAL, DISTANT_READS_REMOTE };
 
-/* These numbers are sent. A member of an earlier version implies DEMAND_NONE. */
+/* These numbers are sent. A request without the field has DEMAND_NONE. */
 enum lease_demand { DEMAND_NONE, DEMAND_READING, DEMAND_ALWAYS };
 
 /* ---- the member ---- */

@@ -1,11 +1,10 @@
 #include "consensus/links/lease_length.h"
 
-void lease_length_on_tick(struct lease_length *l, bool may_shorten, uint64_t now_ns)
+void lease_length_on_tick(struct lease_length *l, uint64_t now_ns)
 {
     if (l->tick_ns != 0)
         lease_length_on_wait(l, l->tick_ns, now_ns);
     l->tick_ns = now_ns;
-    l->may_shorten = may_shorten;
 }
 
 void lease_length_on_wait(struct lease_length *l, uint64_t since_ns, uint64_t now_ns)
@@ -22,7 +21,7 @@ void lease_length_on_wait(struct lease_length *l, uint64_t since_ns, uint64_t no
 
 uint64_t lease_length_choose(struct lease_length *l, uint64_t sent_ns)
 {
-    if (!l->may_shorten || sent_ns < l->long_until_ns)
+    if (sent_ns < l->long_until_ns)
         return LEASE_NS;
     l->last_short_ns = sent_ns;
     return LEASE_SHORT_NS;

@@ -5,8 +5,7 @@
  * leader's. Long stalls are usually preceded by shorter ones, so the leader asks for the long lease
  * for some time after each delay. Safety does not depend on that choice.
  *
- * The leader counts the length that it asked for. A reply could not state the length reliably:
- * while the feature level rises, an acceptor can decode a field that it does not send yet. Pure. */
+ * The leader counts the length that it asked for. A reply does not state it. Pure. */
 #ifndef CONSENSUS_LINKS_LEASE_LENGTH_H
 #define CONSENSUS_LINKS_LEASE_LENGTH_H
 
@@ -14,7 +13,7 @@
 
 #include "base/limits.h"
 
-#define LEASE_NS       (1000 * NS_PER_MS) /* the longest leader lease of any version */
+#define LEASE_NS       (1000 * NS_PER_MS) /* the longest, and the silence after a restart */
 #define LEASE_SHORT_NS (550 * NS_PER_MS)
 
 /* After a delay of at least LEASE_DELAY_NS, leases are long for LEASE_CAUTION_FACTOR times that
@@ -24,14 +23,13 @@
 enum { LEASE_CAUTION_FACTOR = 300 };
 
 struct lease_length {
-    bool may_shorten; /* the feature level allows it */
     uint64_t tick_ns;
     uint64_t long_until_ns;
     uint64_t last_short_ns; /* `sent_ns` of the last heartbeat that asked for the short lease */
 };
 
 /* Call it in every role, so that a new leader knows whether its host is busy. */
-void lease_length_on_tick(struct lease_length *l, bool may_shorten, uint64_t now_ns);
+void lease_length_on_tick(struct lease_length *l, uint64_t now_ns);
 /* Records a wait that has lasted from @since_ns until now. */
 void lease_length_on_wait(struct lease_length *l, uint64_t since_ns, uint64_t now_ns);
 /* Returns the length for a new heartbeat. */

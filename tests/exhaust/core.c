@@ -630,7 +630,7 @@ enum action {
 static void tick(uint32_t i)
 {
     nodes[i]->ticked_ns = now.now_ns;
-    drive(i, &(struct event){.kind = EVENT_TICK, .may_shorten_lease = true});
+    drive(i, &(struct event){.kind = EVENT_TICK});
 }
 
 static void deliver(uint32_t index, bool stays)

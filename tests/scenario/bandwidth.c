@@ -7,10 +7,9 @@ enum { NODES = 3, COMMANDS = 12 };
 
 static const uint64_t rates[] = {2 * MBIT, 10 * MBIT, 100 * MBIT, 1000 * MBIT};
 
-static struct cluster *start(uint32_t nodes, enum sim_version version)
+static struct cluster *start(uint32_t nodes)
 {
     struct cluster_options options = cluster_calm(nodes, 42);
-    options.version = version;
     struct cluster *c = cluster_with_sessions(&options, 0);
     cluster_run(c, NS_PER_S);
     c->options.padding_max = 1000000;
@@ -60,9 +59,9 @@ struct situation {
     uint32_t from, to; /* the slow direction; ANY: all links */
 };
 
-static uint64_t percent_of_copy(uint32_t nodes, struct situation s, enum sim_version version)
+static uint64_t percent_of_copy(uint32_t nodes, struct situation s)
 {
-    struct cluster *c = start(nodes, version);
+    struct cluster *c = start(nodes);
     struct ballot ballot = cluster_view(c, 0).ballot;
     uint64_t first = cluster_decided(c) + 1;
     if (s.from == ANY)
@@ -72,7 +71,7 @@ static uint64_t percent_of_copy(uint32_t nodes, struct situation s, enum sim_ver
     copy(c, s.writer, COMMANDS, s.depth);
     drain(c);
     uint64_t percent = percent_sent(c, first);
-    if (version == VERSION_CURRENT && s.from == ANY)
+    if (s.from == ANY)
         cr_expect_eq(ballot_cmp(cluster_view(c, 1).ballot, ballot), 0, "an election at %lu Mbit/s",
                      s.rate / MBIT);
     end(c);
@@ -86,7 +85,7 @@ static void expect_single_copies(uint32_t nodes)
         const uint32_t *slow = directions[i / 4 % ARRAY_COUNT(directions)];
         struct situation s = {rates[i / 4 / ARRAY_COUNT(directions)], i % 2, i / 2 % 2 ? 6 : 1,
                               slow[0], slow[1]};
-        uint64_t percent = percent_of_copy(nodes, s, VERSION_CURRENT);
+        uint64_t percent = percent_of_copy(nodes, s);
         cr_expect_leq(percent, 105, "%lu %% at %lu Mbit/s from %u to %u, writer %u, depth %u",
                       percent, s.rate / MBIT, s.from, s.to, s.writer, s.depth);
     }
@@ -106,7 +105,7 @@ Test(bandwidth, a_copy_crosses_each_link_once_with_five_voters)
 Test(bandwidth, a_follower_forwards_large_commands_once_whatever_their_sizes)
 {
     for (uint32_t i = 0; i < 24; i++) {
-        struct cluster *c = start(NODES, VERSION_CURRENT);
+        struct cluster *c = start(NODES);
         copy(c, 1, i / 2, 1); /* advances the random sizes */
         cluster_run(c, 3 * NS_PER_S);
         uint64_t first = cluster_decided(c) + 1;
@@ -119,17 +118,10 @@ Test(bandwidth, a_follower_forwards_large_commands_once_whatever_their_sizes)
     }
 }
 
-Test(bandwidth, timers_that_ignore_the_transport_repeat_the_data)
-{
-    const struct situation s = {10 * MBIT, 1, 1, ANY, ANY};
-    cr_expect_gt(percent_of_copy(NODES, s, VERSION_OLD), 150);
-    cr_expect_gt(percent_of_copy(5, s, VERSION_OLD), 150);
-}
-
 Test(bandwidth, a_returning_member_fetches_each_slot_once)
 {
     for (size_t i = 0; i < ARRAY_COUNT(rates); i++) {
-        struct cluster *c = start(NODES, VERSION_CURRENT);
+        struct cluster *c = start(NODES);
         uint64_t first = cluster_decided(c) + 1;
         cluster_crash(c, 2);
         copy(c, 0, COMMANDS, 1);
@@ -146,7 +138,7 @@ Test(bandwidth, a_returning_member_fetches_each_slot_once)
 /* The others write more than the member's queue and its memory can hold. */
 Test(bandwidth, a_slow_member_beside_a_fast_majority_receives_each_slot_once)
 {
-    struct cluster *c = start(NODES, VERSION_CURRENT);
+    struct cluster *c = start(NODES);
     uint64_t first = cluster_decided(c) + 1;
     cluster_set_link(c, 0, 2, 20 * MBIT, NS_PER_MS);
     cluster_set_link(c, 1, 2, 20 * MBIT, NS_PER_MS);
@@ -186,7 +178,7 @@ Test(bandwidth, a_discarded_message_is_repaired_while_the_links_are_full)
     const struct losing losses[] = {
         {1, 0, KIND(SUBMIT), 0, 0}, {0, ANY, KIND(P2A), 0, 0}, {ANY, 0, KIND(P2B), 0, 0}};
     for (size_t i = 0; i < ARRAY_COUNT(losses); i++) {
-        struct cluster *c = start(NODES, VERSION_CURRENT);
+        struct cluster *c = start(NODES);
         struct losing losing = losses[i];
         cluster_set_links(c, 10 * MBIT, 20 * NS_PER_MS);
         uint64_t copying[4] = {0};
@@ -203,7 +195,7 @@ Test(bandwidth, a_discarded_message_is_repaired_while_the_links_are_full)
 
 Test(bandwidth, a_lost_page_is_fetched_elsewhere_while_proposals_fill_the_link)
 {
-    struct cluster *c = start(NODES, VERSION_CURRENT);
+    struct cluster *c = start(NODES);
     struct losing losing = {0, 1, KIND(DECISIONS), 0, 0};
     uint64_t copying[4] = {0};
     cluster_set_link(c, 0, 1, 20 * MBIT, NS_PER_MS);
@@ -221,7 +213,7 @@ Test(bandwidth, a_lost_page_is_fetched_elsewhere_while_proposals_fill_the_link)
 Test(bandwidth, a_leader_that_fails_in_a_copy_is_replaced_and_a_silent_one_2_s_later)
 {
     for (uint32_t hangs = 0; hangs < 2; hangs++) {
-        struct cluster *c = start(NODES, VERSION_CURRENT);
+        struct cluster *c = start(NODES);
         cluster_set_links(c, 2 * MBIT, 20 * NS_PER_MS);
         for (uint32_t k = 0; k < 6; k++)
             cluster_increment(c, 0, 0);

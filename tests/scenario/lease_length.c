@@ -4,13 +4,18 @@
 
 #define FAILOVER_NS (600 * NS_PER_MS)
 
-static struct cluster *begin(uint32_t nodes, uint64_t seed, enum sim_version version)
+static struct cluster *begin_omitting(uint32_t nodes, uint64_t seed, bool omits_length)
 {
     struct cluster_options options = cluster_calm(nodes, seed);
-    options.version = version;
+    options.omits_lease_length = omits_length;
     struct cluster *c = cluster_with_sessions(&options, 1);
     cluster_run(c, NS_PER_S);
     return c;
+}
+
+static struct cluster *begin(uint32_t nodes, uint64_t seed)
+{
+    return begin_omitting(nodes, seed, false);
 }
 
 static bool note_length(void *context, uint32_t from, uint32_t to, const struct message *m)
@@ -20,12 +25,12 @@ static bool note_length(void *context, uint32_t from, uint32_t to, const struct 
     return false;
 }
 
-/* Runs until 1 ms after the next heartbeat, and returns the length that it asks for. */
+/* Runs until 1 ms after the next heartbeat, and returns the length that it states. */
 static uint64_t next_length_ns(struct cluster *c)
 {
-    uint64_t length_ns = 0;
+    uint64_t length_ns = UINT64_MAX;
     cluster_filter(c, note_length, &length_ns);
-    RUN_UNTIL(c, SOON, length_ns != 0);
+    RUN_UNTIL(c, SOON, length_ns != UINT64_MAX);
     cluster_filter(c, NULL, NULL);
     cluster_run(c, NS_PER_MS);
     return length_ns;
@@ -47,7 +52,7 @@ static void expect_no_stale_read(struct cluster *c)
 Test(lease_length, a_crash_just_after_a_heartbeat_pauses_the_others_for_600_ms_at_most)
 {
     for (uint32_t seed = 0; seed < 40; seed++) {
-        struct cluster *c = begin(seed % 2 ? 3 : 5, seed, VERSION_CURRENT);
+        struct cluster *c = begin(seed % 2 ? 3 : 5, seed);
         if (seed % 4 < 2)
             cluster_hand_over(c, 0);
         cluster_run(c, NS_PER_S);
@@ -58,24 +63,23 @@ Test(lease_length, a_crash_just_after_a_heartbeat_pauses_the_others_for_600_ms_a
     }
 }
 
-Test(lease_length, no_mix_of_versions_permits_a_stale_read)
+Test(lease_length, a_heartbeat_with_or_without_a_length_permits_no_stale_read)
 {
-    for (enum sim_version leader = VERSION_CURRENT; leader <= VERSION_OLD; leader++) {
-        for (enum sim_version others = VERSION_CURRENT; others <= VERSION_OLD; others++) {
-            struct cluster *c = begin(3, 1, others);
-            cluster_set_version(c, 0, leader);
-            cluster_run(c, NS_PER_S);
-            cr_expect_eq(next_length_ns(c), leader == VERSION_CURRENT ? LEASE_SHORT_NS : LEASE_NS);
-            expect_no_stale_read(c);
-            end(c);
-        }
+    for (uint32_t i = 0; i < 4; i++) {
+        const bool leader_omits = i & 1, others_omit = i & 2;
+        struct cluster *c = begin_omitting(3, 1, others_omit);
+        cluster_omit_lease_length(c, 0, leader_omits);
+        cluster_run(c, NS_PER_S);
+        cr_expect_eq(next_length_ns(c), leader_omits ? 0 : LEASE_SHORT_NS);
+        expect_no_stale_read(c);
+        end(c);
     }
 }
 
 Test(lease_length, a_short_lease_does_not_end_the_long_one_before_it)
 {
-    struct cluster *c = begin(3, 1, VERSION_BELOW_LEVEL);
-    cluster_set_version(c, 0, VERSION_CURRENT);
+    struct cluster *c = begin_omitting(3, 1, true);
+    cluster_omit_lease_length(c, 0, false);
     cr_assert_eq(next_length_ns(c), LEASE_SHORT_NS);
     expect_no_stale_read(c);
     end(c);
@@ -83,7 +87,7 @@ Test(lease_length, a_short_lease_does_not_end_the_long_one_before_it)
 
 Test(lease_length, a_restarted_acceptor_is_silent_for_the_long_lease)
 {
-    struct cluster *c = begin(3, 1, VERSION_BELOW_LEVEL);
+    struct cluster *c = begin_omitting(3, 1, true);
     for (uint32_t i = 1; i < 3; i++) {
         cluster_crash(c, i);
         cluster_restart(c, i);
@@ -94,7 +98,7 @@ Test(lease_length, a_restarted_acceptor_is_silent_for_the_long_lease)
 
 Test(lease_length, a_late_reply_to_a_short_heartbeat_counts_as_short)
 {
-    struct lease_length l = {.may_shorten = true};
+    struct lease_length l = {};
     cr_assert_eq(lease_length_choose(&l, NS_PER_S), LEASE_SHORT_NS);
     lease_length_on_wait(&l, NS_PER_S, 2 * NS_PER_S);
     cr_assert_eq(lease_length_choose(&l, 2 * NS_PER_S), LEASE_NS);
@@ -122,7 +126,7 @@ Test(lease_length, majority_reads_take_one_round_trip_while_the_length_changes)
 
 Test(lease_length, after_a_short_stall_a_long_one_causes_no_election)
 {
-    struct cluster *c = begin(3, 1, VERSION_CURRENT);
+    struct cluster *c = begin(3, 1);
     struct ballot ballot = cluster_view(c, 0).ballot;
     cr_assert_eq(next_length_ns(c), LEASE_SHORT_NS);
     stall(c, 0, LEASE_DELAY_NS); /* between two heartbeats */
@@ -136,7 +140,7 @@ Test(lease_length, after_a_short_stall_a_long_one_causes_no_election)
 
 Test(lease_length, a_sudden_stall_of_400_ms_causes_no_election)
 {
-    struct cluster *c = begin(3, 1, VERSION_CURRENT);
+    struct cluster *c = begin(3, 1);
     struct ballot ballot = cluster_view(c, 0).ballot;
     cr_assert_eq(next_length_ns(c), LEASE_SHORT_NS);
     cluster_run(c, HEARTBEAT_NS - 2 * NS_PER_MS);
@@ -147,7 +151,7 @@ Test(lease_length, a_sudden_stall_of_400_ms_causes_no_election)
 
 Test(lease_length, a_slow_holder_lengthens_the_lease_also_after_it_is_elected)
 {
-    struct cluster *c = begin(3, 1, VERSION_CURRENT);
+    struct cluster *c = begin(3, 1);
     stall(c, 1, 2 * HEARTBEAT_NS);
     cr_expect_eq(next_length_ns(c), LEASE_NS);
     cluster_hand_over(c, 0);
@@ -158,7 +162,7 @@ Test(lease_length, a_slow_holder_lengthens_the_lease_also_after_it_is_elected)
 
 Test(lease_length, a_holder_that_delays_a_decision_lengthens_the_lease_unless_it_has_crashed)
 {
-    struct cluster *c = begin(5, 1, VERSION_CURRENT);
+    struct cluster *c = begin(5, 1);
     cluster_crash(c, 4);
     cr_assert(finishes(c, cluster_increment(c, 0, 0), SOON));
     cr_expect_eq(next_length_ns(c), LEASE_SHORT_NS);
@@ -171,7 +175,7 @@ Test(lease_length, a_holder_that_delays_a_decision_lengthens_the_lease_unless_it
 
 Test(lease_length, a_lost_heartbeat_lengthens_the_lease_only_if_the_majority_needs_it)
 {
-    struct cluster *c = begin(3, 1, VERSION_CURRENT);
+    struct cluster *c = begin(3, 1);
     cluster_crash(c, 2);
     cluster_run(c, SOON);
     cr_expect_eq(next_length_ns(c), LEASE_SHORT_NS);
@@ -184,7 +188,7 @@ Test(lease_length, a_lost_heartbeat_lengthens_the_lease_only_if_the_majority_nee
 
 Test(lease_length, a_distant_majority_keeps_the_lease_long)
 {
-    struct cluster *c = begin(3, 1, VERSION_CURRENT);
+    struct cluster *c = begin(3, 1);
     cluster_set_links(c, 0, 100 * NS_PER_MS);
     cluster_run(c, 2 * LEASE_CAUTION_NS_MAX);
     cr_expect_eq(next_length_ns(c), LEASE_NS);

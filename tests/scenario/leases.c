@@ -27,7 +27,7 @@ struct three {
 static struct three begin_with_lease(uint64_t seed, uint64_t lease_ns)
 {
     struct cluster_options options = cluster_calm(3, seed);
-    options.version = lease_ns == LEASE_NS ? VERSION_BELOW_LEVEL : VERSION_CURRENT;
+    options.omits_lease_length = lease_ns == LEASE_NS;
     struct three t = {.c = cluster_new(&options)};
     t.leader = cluster_elect(t.c, SOON);
     t.one = other_than(t.leader, t.leader);

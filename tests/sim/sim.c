@@ -1097,8 +1097,7 @@ static bool are_others_idle(const struct cluster *c, const void *context)
     return i == h->nodes;
 }
 
-/* The narrowest link needs 0.25 s for an average command. A member can lack every slot, and the
- * duplicates of an old version can still be queued after all have caught up. */
+/* The narrowest link needs 0.25 s for an average command. A member can lack every slot. */
 static uint64_t transfer_ns(const struct history *h)
 {
     bool is_narrow = strcmp(current_profile->name, "narrow") == 0;
@@ -1195,7 +1194,7 @@ static void settle(struct history *h)
 struct totals {
     uint64_t histories, steps, calls, slots;
     struct cluster_counts counts;
-    uint64_t held_histories, syncing_histories, old_histories;
+    uint64_t held_histories, syncing_histories, rising_histories;
     struct cluster_counts held_counts; /* of the histories in which votes are reported */
 };
 
@@ -1238,8 +1237,8 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     h.late_ns_max = options.spike_permille ? options.spike_ns : 0;
     options.asks_syncs = options.reports_votes && (seed >> 8 & 1); /* in half of a sweep */
     options.delegates = delegates;
-    options.version = options.seed & 1 ? VERSION_OLD : VERSION_CURRENT;
-    options.upgrades = true;
+    options.omits_lease_length = options.seed & 1;
+    options.rises = true;
     options.varies_leases = (options.seed >> 1 & 3) != 0;
     bool is_site = profile >= &profiles[SITE_FIRST];
     if (is_site)
@@ -1278,7 +1277,7 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
         cluster_print_trace(h.c);
     totals->histories++;
     totals->syncing_histories += options.asks_syncs;
-    totals->old_histories += options.version == VERSION_OLD;
+    totals->rising_histories += options.omits_lease_length;
     totals->steps += cluster_steps(h.c);
     totals->calls += cluster_calls_done(h.c);
     totals->slots += cluster_decided(h.c);
@@ -1376,9 +1375,9 @@ static void expect_default(const struct totals *totals)
     char fault[64];
     snprintf(fault, sizeof fault, "fault %u, the rarest", rarest_fault());
     expect_reached(fault, injections[rarest_fault()], 10);
-    expect_reached("histories of the current version", totals->histories - totals->old_histories,
-                   400);
-    expect_reached("histories with an upgrade", totals->old_histories, 400);
+    expect_reached("histories with every lease length stated",
+                   totals->histories - totals->rising_histories, 400);
+    expect_reached("histories that begin without lease lengths", totals->rising_histories, 400);
     expect_reached("histories that ask for syncs", totals->syncing_histories, 100);
     expect_reached("histories that only report", totals->held_histories - totals->syncing_histories,
                    100);

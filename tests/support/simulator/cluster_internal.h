@@ -235,7 +235,7 @@ struct sim_node {
     uint32_t reported;      /* mask of indexes: whose last page for `scouted` has come */
     struct ballot led_by;   /* of the p2as that have come: the highest */
     struct ballot released; /* the highest whose RELEASE came */
-    enum sim_version version;
+    uint32_t steps_to_rise; /* until then, its heartbeats omit the length of the lease */
     struct ballot bound_to; /* the leader lease it gave last, by its own clock */
     uint64_t bound_until_ns;
     struct {
@@ -352,7 +352,7 @@ bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, en
                uint64_t *leaves_ns);
 bool link_take_packet(struct cluster *c, uint32_t from, uint32_t to, const struct packet *p,
                       uint64_t *leaves_ns);
-/* What the transport of @n would report; NULL for a version that does not ask. */
+/* What the transport of @n would report; NULL if no link is slow. */
 const struct transit *link_transit(struct cluster *c, const struct sim_node *n);
 uint64_t link_delay_ns(const struct cluster *c, uint32_t from, uint32_t to);
 uint64_t link_waiting_bytes(const struct cluster *c, uint32_t from, uint32_t to);
@@ -462,9 +462,8 @@ void witnessed_decision(struct cluster *c, uint64_t slot); /* the first one, any
 void witnessed_crash(struct cluster *c, struct sim_node *n);
 void witnessed_boot(struct cluster *c, struct sim_node *n, const struct paxos_recovered *r);
 
-/* cluster_versions.c */
-bool version_on_tick(const struct cluster *c, struct sim_node *n); /* returns may_shorten_lease */
-struct message version_decode(const struct sim_node *from, const struct sim_node *to,
-                              const struct message *m);
+/* cluster_lease_length.c */
+void lengths_on_tick(const struct cluster *c, struct sim_node *n);
+void lengths_on_step(struct sim_node *n, struct effects *out); /* before they are performed */
 
 #endif

@@ -78,7 +78,7 @@ static void listen_to(struct cluster *c, struct link *in, const struct link *out
 /* A crash closes the connection. A pause or a cut is noticed only by the silence. */
 const struct transit *link_transit(struct cluster *c, const struct sim_node *n)
 {
-    if (!c->has_slow_link || n->version == VERSION_OLD)
+    if (!c->has_slow_link)
         return NULL;
     c->transit = (struct transit){0};
     uint64_t clock_ns = node_clock_ns(c, n);

@@ -222,6 +222,7 @@ void node_step(struct cluster *c, struct sim_node *n, struct event *event)
     c->steps++;
     struct effects *out = c->effects;
     paxos_step(n->paxos, event, out);
+    lengths_on_step(n, out);
     for (uint32_t i = 0; i < out->count; i++)
         perform(c, n, &out->list[i]);
     effects_clear(out);

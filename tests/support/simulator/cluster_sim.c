@@ -249,11 +249,10 @@ static void deliver(struct cluster *c, struct sim_node *n, const struct sim_even
     if (!is_void && seat == MEMBERS_MAX)
         refuse(c, n, from);
     if (!is_void && seat < MEMBERS_MAX) {
-        struct message decoded = version_decode(from, n, &e->packet->message);
-        check_delivered(c, n, e->from, &decoded);
+        check_delivered(c, n, e->from, &e->packet->message);
         struct event event = {.kind = EVENT_MESSAGE};
         event.message.from = seat;
-        event.message.message = &decoded;
+        event.message.message = &e->packet->message;
         node_step(c, n, &event);
     }
     packet_unref(e->packet);
@@ -264,7 +263,7 @@ static void tick(struct cluster *c, struct sim_node *n)
     struct event event = {.kind = EVENT_TICK, .log_percent = arbiter_log_percent(c, n)};
     event.user_reads = n->user_reads;
     event.distant_reads = n->distant_reads;
-    event.may_shorten_lease = version_on_tick(c, n);
+    lengths_on_tick(c, n);
     n->user_reads = 0;
     node_step(c, n, &event);
     if (n->is_arbiter)
@@ -388,7 +387,7 @@ static void init_node(struct cluster *c, uint32_t i)
     if (c->options.walls_jump)
         n->wall_offset_ns += (int64_t)prng_below(&c->prng, 10 * NS_PER_S);
     machine_init(&n->machine);
-    n->version = c->options.version;
+    cluster_omit_lease_length(c, n->index, c->options.omits_lease_length);
 }
 
 /* The first nodes: members from the start. */

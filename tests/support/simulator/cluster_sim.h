@@ -10,12 +10,6 @@
 
 struct cluster;
 
-enum sim_version {
-    VERSION_CURRENT,
-    VERSION_BELOW_LEVEL, /* understands the length of a lease, but does not send it yet */
-    VERSION_OLD,         /* neither sends nor understands it; its timers ignore the transport */
-};
-
 struct cluster_options {
     uint32_t nodes; /* it begins with these voters; 1..MEMBERS_MAX */
     uint64_t seed;
@@ -42,8 +36,8 @@ struct cluster_options {
     bool measures_distance;  /* of struct paxos_config */
     bool counts_reads; /* for leases on demand; clients mostly read, between bursts of changes */
     uint32_t arbiter_slots_max; /* the limit of an arbiter's log; 0: none */
-    enum sim_version version;   /* with which each node begins */
-    bool upgrades;           /* each node advances to VERSION_CURRENT at random times */
+    bool omits_lease_length; /* each node begins so (cluster_lease_length.c) ... */
+    bool rises;              /* ... and ends that at a random time */
     bool varies_leases;      /* leaders change the length of their leases at random */
     bool clocks_drift;       /* rates within CLOCK_RATE_ERROR_PERCENT of each other */
     bool walls_jump;         /* wall clocks may say anything */
@@ -167,7 +161,7 @@ void cluster_hang_store(struct cluster *c, uint32_t node,
                         uint64_t ns); /* applies nothing; 0: ends */
 void cluster_set_distant_reads(struct cluster *c, uint32_t node, enum distant_reads setting);
 void cluster_hand_over(struct cluster *c, uint32_t node);
-void cluster_set_version(struct cluster *c, uint32_t node, enum sim_version version);
+void cluster_omit_lease_length(struct cluster *c, uint32_t node, bool omits);
 void cluster_begin_stop(struct cluster *c, uint32_t node); /* it runs until cluster_crash() */
 void cluster_jump_wall(struct cluster *c, uint32_t node, int64_t ns);
 /* No more loss, duplication, spikes. */

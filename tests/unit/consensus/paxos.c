@@ -328,7 +328,7 @@ Test(paxos, a_release_tells_of_the_read_leases_that_are_out)
     cr_expect_eq(m->release.holders[0].life, 77);
 }
 
-/* Version 0.6.0 sends such a release after a restart, for the lease of its previous incarnation. */
+/* A leader sends such a release while it waits out a lease whose holder it cannot name. */
 Test(paxos, a_release_with_an_anonymous_read_lease_is_honoured)
 {
     struct ballot former = {1, 2}, next = {2, 2};
