@@ -3,14 +3,14 @@
 #include <errno.h>
 #include <string.h>
 
-#include "backup/salvage/block_scan.h"
 #include "backup/salvage/frame_scan.h"
 #include "backup/salvage/live_files.h"
-#include "backup/salvage/page_scan.h"
 #include "backup/salvage/prune.h"
 #include "base/hash.h"
 #include "base/level.h"
 #include "fs/store/maintenance/backup.h"
+#include "migrate/backup/block_scan.h"
+#include "migrate/backup/page_scan.h"
 
 struct salvage {
     struct store *store;

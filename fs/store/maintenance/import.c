@@ -19,7 +19,6 @@
 #include "fs/store/environment.h"
 #include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/placeholder.h"
-#include "fs/store/maintenance/repage.h"
 #include "fs/store/inode.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/lmdb/format.h"
@@ -27,6 +26,7 @@
 #include "fs/store/reader.h"
 #include "fs/store/store.h"
 #include "fs/store/lmdb/writeback.h"
+#include "migrate/store/repage.h"
 
 /* Bytes between syncs: a short last one does not hold up the log's, on the same disk. */
 #define SYNC_BYTES (32 * MIB)

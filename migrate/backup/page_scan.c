@@ -1,4 +1,4 @@
-#include "backup/salvage/page_scan.h"
+#include "migrate/backup/page_scan.h"
 
 #include <errno.h>
 #include <string.h>

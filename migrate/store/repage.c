@@ -1,4 +1,4 @@
-#include "fs/store/maintenance/repage.h"
+#include "migrate/store/repage.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
-/* fs/store/maintenance/repage.h: copies an LMDB file into one with another page size. Versions up
+/* migrate/store/repage.h: copies an LMDB file into one with another page size. Versions up
  * to 0.3.0 used the system's page size, and LMDB's own copies keep it. Any thread. */
-#ifndef FS_REPAGE_H
-#define FS_REPAGE_H
+#ifndef MIGRATE_REPAGE_H
+#define MIGRATE_REPAGE_H
 
 #include <stdint.h>
 

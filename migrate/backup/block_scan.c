@@ -1,4 +1,4 @@
-#include "backup/salvage/block_scan.h"
+#include "migrate/backup/block_scan.h"
 
 #include "backup/format/tree_format.h"
 #include "base/hash.h"

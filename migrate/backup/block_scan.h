@@ -1,10 +1,10 @@
-/* backup/salvage/block_scan.h: finds the intact blocks of a damaged snapshot backup from before
+/* migrate/backup/block_scan.h: finds the intact blocks of a damaged snapshot backup from before
  * LEVEL_EIGHTH (backup/format/tree_format.h).
  *
  * A block can be verified only with the checksum of the previous block. If that is lost, the next
  * block is skipped too, and nothing proves that the later ones are from the same backup. */
-#ifndef BACKUP_BLOCK_SCAN_H
-#define BACKUP_BLOCK_SCAN_H
+#ifndef MIGRATE_BLOCK_SCAN_H
+#define MIGRATE_BLOCK_SCAN_H
 
 #include "base/cursor.h"
 

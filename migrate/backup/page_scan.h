@@ -1,10 +1,10 @@
-/* backup/salvage/page_scan.h: collects the intact records from the LMDB file in a damaged backup
+/* migrate/backup/page_scan.h: collects the intact records from the LMDB file in a damaged backup
  * from before LEVEL_EIGHTH (fs/store/maintenance/backup.h).
  *
  * That file is a compacted copy, so every leaf in it is current, and the branches are not needed.
  * The checksum of a record covers its key and the number of its table, and so identifies both. */
-#ifndef BACKUP_PAGE_SCAN_H
-#define BACKUP_PAGE_SCAN_H
+#ifndef MIGRATE_PAGE_SCAN_H
+#define MIGRATE_PAGE_SCAN_H
 
 #include "fs/store/maintenance/loader.h"
 
