@@ -76,8 +76,8 @@ enum {
     CLAIM_ENTRIES_MAX = 256,    /* among which one FS_CLAIM looks for strays */
 };
 
-/* From LEVEL_TWELFTH on, quotas do not limit a change with this group ID. A restore uses it as its
- * fsgid, so that it can build a file beside the version that it replaces. It needs CAP_SYS_ADMIN. */
+/* Quotas do not limit a change with this group ID. A restore uses it as its fsgid, so that it
+ * can build a file beside the version that it replaces. It needs CAP_SYS_ADMIN. */
 #define FS_GID_RESTORE UINT32_C(4294967200)
 
 /* Bytes of file data in one record; bench/chunks has the costs of other sizes. */

@@ -47,13 +47,13 @@ enum {
     HAS_NUMBERED = HAS_TERM | HAS_SIZE, /* the number of a change in it */
 };
 
-/* Most have no level of their own. */
+/* Only an operation above the floor states a feature level. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
 static const struct layout {
     const char *name;
     unsigned has;
-    uint32_t level; /* from which on it is a command; 0: it always was */
+    uint32_t level; /* from which on it is a command; 0: the floor has it */
 } layouts[] = {
     [FS_CREATE] = {"create", IS_MADE_AHEAD | HAS_PARENT | HAS_NAME | HAS_MODE | HAS_FLAGS},
     [FS_MKDIR] = {"mkdir", IS_MADE_AHEAD | HAS_PARENT | HAS_NAME | HAS_MODE},
@@ -77,8 +77,8 @@ static const struct layout {
     [FS_SESSION_OPEN] = {"session-open", HAS_NONCE},
     [FS_VERIFY] = {"verify", HAS_NONCE},
     [FS_INVITE] = {"invite", HAS_MEMBER | HAS_FLAGS | HAS_SIZE | HAS_NONCE | HAS_SECRET},
-    [FS_REINVITE] = {"reinvite", HAS_MEMBER | HAS_SIZE | HAS_NODE | HAS_SECRET, LEVEL_CONDITIONS},
-    [FS_UNINVITE] = {"uninvite", HAS_SECRET, LEVEL_CONDITIONS},
+    [FS_REINVITE] = {"reinvite", HAS_MEMBER | HAS_SIZE | HAS_NODE | HAS_SECRET},
+    [FS_UNINVITE] = {"uninvite", HAS_SECRET},
     [FS_JOIN] = {"join", HAS_MEMBER | HAS_ADDRESS | HAS_NODE | HAS_SECRET},
     [FS_PROMOTE] = {"promote", HAS_NODE},
     [FS_REPLACE] = {"replace", HAS_INO | NEEDS_INO | HAS_NODE},
@@ -98,46 +98,43 @@ static const struct layout {
     [FS_COPY] = {"copy",
                  HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | MAY_HAVE_GROUPS},
     [FS_READ] = {"read", HAS_INOS},
-    [FS_CLOSE] = {"close", HAS_FLAGS | HAS_NONCE | HAS_INOS, LEVEL_CLOSE_EVENTS},
+    [FS_CLOSE] = {"close", HAS_FLAGS | HAS_NONCE | HAS_INOS},
     [FS_SET_ACL] = {"set-acl", IS_MADE_AHEAD | HAS_INO | HAS_FLAGS | HAS_DATA},
-    [FS_FOLLOW_CLOCKS] = {"follow-clocks", HAS_SIZE, LEVEL_SECOND},
+    [FS_FOLLOW_CLOCKS] = {"follow-clocks", HAS_SIZE},
     [FS_RAISE_LEVEL] = {"raise-level", HAS_DATA},
-    [FS_CLAIM] = {"claim", HAS_INO | NEEDS_INO | HAS_OFFSET | HAS_SIZE, LEVEL_THIRD},
-    [FS_AHEAD] = {"ahead", HAS_NUMBERED | HAS_DATA | MAY_ASK_SYNC, LEVEL_THIRD},
-    [FS_YIELD] = {"yield", HAS_NUMBERED, LEVEL_THIRD},
-    [FS_WANT] = {"want", HAS_TERM | HAS_PARENT, LEVEL_THIRD},
-    [FS_END] = {"end", HAS_NUMBERED, LEVEL_THIRD},
-    [FS_SKIP] = {"skip", HAS_NUMBERED, LEVEL_LATE_CHANGES},
-    [FS_QUOTA_SET] = {"quota-set", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_OFFSET | HAS_SIZE,
-                      LEVEL_SIXTH},
-    [FS_QUOTA_REMOVE] = {"quota-remove", HAS_INO | NEEDS_INO, LEVEL_SIXTH},
-    [FS_QUOTA_SCAN] = {"quota-scan", 0, LEVEL_SIXTH},
-    [FS_QUOTA_OWNER] = {"quota-owner", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_SIZE, LEVEL_EIGHTH},
-    [FS_QUOTA_BAR] = {"quota-bar", HAS_INO | NEEDS_INO | HAS_NODE, LEVEL_THIRTEENTH},
-    [FS_QUOTA_UNBAR] = {"quota-unbar", HAS_INO | NEEDS_INO, LEVEL_THIRTEENTH},
-    [FS_WORK_AHEAD] = {"work-ahead", HAS_FLAGS, LEVEL_THIRD},
-    [FS_RECORD_LOSS] = {"record-loss", HAS_INO | INO_IS_TERM | HAS_MEMBER | HAS_OFFSET | HAS_SIZE,
-                        LEVEL_FOURTH},
-    [FS_ACKNOWLEDGE_LOSSES] = {"acknowledge-losses", HAS_NONCE, LEVEL_FOURTH},
-    [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
-    [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME | MAY_HAVE_SLOT, LEVEL_SIXTH},
-    [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME, LEVEL_SIXTH},
-    [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME, LEVEL_EIGHTH},
-    [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA, LEVEL_TWELFTH},
-    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME | MAY_HAVE_SLOT, LEVEL_TWELFTH},
-    [FS_JOB] = {"job", HAS_FLAGS | HAS_DATA, LEVEL_TWELFTH},
-    [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA, LEVEL_SIXTH},
-    [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
+    [FS_CLAIM] = {"claim", HAS_INO | NEEDS_INO | HAS_OFFSET | HAS_SIZE},
+    [FS_AHEAD] = {"ahead", HAS_NUMBERED | HAS_DATA | MAY_ASK_SYNC},
+    [FS_YIELD] = {"yield", HAS_NUMBERED},
+    [FS_WANT] = {"want", HAS_TERM | HAS_PARENT},
+    [FS_END] = {"end", HAS_NUMBERED},
+    [FS_SKIP] = {"skip", HAS_NUMBERED},
+    [FS_QUOTA_SET] = {"quota-set", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_OFFSET | HAS_SIZE},
+    [FS_QUOTA_REMOVE] = {"quota-remove", HAS_INO | NEEDS_INO},
+    [FS_QUOTA_SCAN] = {"quota-scan", 0},
+    [FS_QUOTA_OWNER] = {"quota-owner", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_SIZE},
+    [FS_QUOTA_BAR] = {"quota-bar", HAS_INO | NEEDS_INO | HAS_NODE},
+    [FS_QUOTA_UNBAR] = {"quota-unbar", HAS_INO | NEEDS_INO},
+    [FS_WORK_AHEAD] = {"work-ahead", HAS_FLAGS},
+    [FS_RECORD_LOSS] = {"record-loss", HAS_INO | INO_IS_TERM | HAS_MEMBER | HAS_OFFSET | HAS_SIZE},
+    [FS_ACKNOWLEDGE_LOSSES] = {"acknowledge-losses", HAS_NONCE},
+    [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE},
+    [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME | MAY_HAVE_SLOT},
+    [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME},
+    [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME},
+    [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA},
+    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME | MAY_HAVE_SLOT},
+    [FS_JOB] = {"job", HAS_FLAGS | HAS_DATA},
+    [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA},
+    [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE},
     [FS_SNAPSHOT_COPY] = {"snapshot-copy",
                           HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | HAS_NONCE |
-                              MAY_HAVE_GROUPS,
-                          LEVEL_SIXTH},
-    [FS_FENCE] = {"fence", HAS_MEMBER | HAS_NODE, LEVEL_SEVENTH},
-    [FS_UNFENCE] = {"unfence", HAS_MEMBER | HAS_NODE, LEVEL_SEVENTH},
-    [FS_FENCE_END] = {"fence-end", HAS_TERM | HAS_DATA, LEVEL_SEVENTH},
-    [FS_MOUNTED] = {"mounted", 0, LEVEL_SEVENTH},
-    [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE, LEVEL_SEVENTH},
-    [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE, LEVEL_TWELFTH},
+                              MAY_HAVE_GROUPS},
+    [FS_FENCE] = {"fence", HAS_MEMBER | HAS_NODE},
+    [FS_UNFENCE] = {"unfence", HAS_MEMBER | HAS_NODE},
+    [FS_FENCE_END] = {"fence-end", HAS_TERM | HAS_DATA},
+    [FS_MOUNTED] = {"mounted", 0},
+    [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE},
+    [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE},
     [FS_STRIPPED_WRITE_CODE] = {NULL}, /* reserved: it decodes as FS_WRITE */
 };
 
@@ -205,23 +202,7 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
-    if (c->late.generation)
-        return LEVEL_LATE_CHANGES;
-    if ((c->op == FS_SNAPSHOT_DELETE || c->op == FS_SNAPSHOT_EXPIRE) && c->slot)
-        return LEVEL_CONDITIONS;
-    if (c->set & FS_SET_UNOPENED)
-        return LEVEL_CLOSE_EVENTS;
-    if (c->op == FS_LOCK && c->name_size)
-        return LEVEL_ELEVENTH;
-    if (c->has_service || c->lock.flags >= FS_LOCK_NO_FENCE)
-        return LEVEL_SEVENTH;
-    if (fs_op_level(c->op) > LEVEL_FIFTH)
-        return fs_op_level(c->op);
-    if (fs_command_asks_sync(c))
-        return LEVEL_FIFTH;
-    bool is_fourth = (c->lock.flags & FS_LOCK_PROBE) || (c->set & FS_SET_AS_OWNER) ||
-                     (c->op == FS_SET_ACL && (c->flags & FS_ACL_AS_OWNER)) || c->group_count;
-    return is_fourth ? LEVEL_FOURTH : fs_op_level(c->op);
+    return fs_op_level(c->op);
 }
 
 static void put_name(struct writer *w, const char *name, uint32_t size)

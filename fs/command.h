@@ -42,9 +42,9 @@ enum fs_op {
     FS_VERIFY = 17,       /* nonce: every replica takes the digest at this slot */
     /* Membership (consensus/state/membership.h). Their outcome's error is 0; `verdict` tells. */
     FS_INVITE = 18, /* name data(secret) flags(FS_INVITE_*) good_for_ns replaces(a voter, or 0) */
-    FS_JOIN = 19,   /* node data(secret) name address level(that its program knows; 0: the first) */
-    FS_REINVITE = 80, /* node name data(secret) good_for_ns. From LEVEL_CONDITIONS on */
-    FS_UNINVITE = 81, /* data(secret). From LEVEL_CONDITIONS on */
+    FS_JOIN = 19,   /* node data(secret) name address level(that its program knows, or 0) */
+    FS_REINVITE = 80, /* node name data(secret) good_for_ns */
+    FS_UNINVITE = 81, /* data(secret) */
     FS_PROMOTE = 20,        /* node */
     FS_REPLACE = 21,        /* node(the voter) learner */
     FS_REMOVE = 22,         /* node */
@@ -56,8 +56,8 @@ enum fs_op {
     FS_RETURN = 26,         /* node former(the id that the host had before) name address level */
     /* Locks (fs/lock_table.h). Their outcome's error is 0 where `verdict` tells more. */
     FS_LOCK = 28, /* ino lock: enum fs_lock_verdict; EDEADLK, ENOLCK; EIO: through a handle of which
-                     a lock was broken. Again under the same id: the same lock. From LEVEL_ELEVENTH
-                     on, an optional name is the owner's unit */
+                     a lock was broken. Again under the same id: the same lock. An optional name
+                     is the owner's unit */
     FS_UNLOCK = 29, /* ino lock(its range of what its owner asked for up to its id) */
     FS_LOCK_LEAVE =
         30,            /* ino lock: its owner closes the file: all that it asked for up to its id */
@@ -75,19 +75,18 @@ enum fs_op {
                               what it still has locked is in the way of who asked up to then */
     FS_FOLLOW_CLOCKS = 41, /* clock_ns: what the clocks say. The times of slots are ahead, and go
                               back to them; EALREADY: they are about to, or are not ahead by
-                              TIME_AHEAD_NS. From LEVEL_SECOND on */
+                              TIME_AHEAD_NS */
     FS_RAISE_LEVEL = 42, /* level data(each member's node id and life, little-endian u64s, in which
                             it promised to be ready): the state is of that level from now on.
                             EINVAL: a member is missing there, or has begun another life since, or
-                            it is of that level; EAGAIN: a host has yet to yield its claims.
-                            A program of LEVEL_FIRST takes it for no command, which is EINVAL too */
-    /* Claims (fs/store/claims.h). From LEVEL_THIRD on, any change that looks at what another host
-     * has claimed is ERESTART: it goes again once that host's term is over. */
+                            it is of that level; EAGAIN: a host has yet to yield its claims */
+    /* Claims (fs/store/claims.h). Any change that looks at what another host has claimed is
+     * ERESTART: it goes again once that host's term is over. */
     FS_CLAIM = 43, /* ino(a directory, not the root) number(of this host's term, which the directory
                       belongs to from now on; 0: of a new one) offset(a cookie, behind which strays
                       are taken in; outcome.offset is where to go on, 0: from the start). ESTALE:
-                      the term is another one; EPERM: hosts are not to (FS_WORK_AHEAD). From
-                      LEVEL_FILE_CLAIMS on, ino may be a regular file that has a `parent` */
+                      the term is another one; EPERM: hosts are not to (FS_WORK_AHEAD). ino may
+                      also be a regular file that has a `parent` */
     FS_AHEAD = 44, /* term number(of the first) data(changes, see fs_ahead_put()): what this host
                       has answered already. EAGAIN: that is not the next one of the term, or a later
                       one needs a slot of its own, with all behind it; ESTALE: the term is over. Any
@@ -97,22 +96,22 @@ enum fs_op {
     FS_WANT = 46,  /* term parent(an inode that it has claimed): its host is to yield */
     FS_END = 47,   /* term number(of the last change that was applied of it): it is over, unless
                       there was another one since, which is EAGAIN */
-    /* From LEVEL_LATE_CHANGES on: term number. That late change is given up (struct fs_late).
-     * EALREADY: it is not the next one */
+    /* term number. That late change is given up (struct fs_late). EALREADY: it is not the next
+     * one */
     FS_SKIP = 82,
     FS_WORK_AHEAD = 48, /* flags(FS_WORK_*): whether hosts may claim anything from now on. EALREADY:
                            it is so, or was decided before */
-    /* Write-behind losses (fs/store/read/loss_list.h). From LEVEL_FOURTH on. */
+    /* Write-behind losses (fs/store/read/loss_list.h). */
     FS_RECORD_LOSS = 49, /* name(the host) term(may be 0) number(of changes) offset(wall clock, ns).
                             EALREADY: it is recorded; EOVERFLOW: too many are unacknowledged */
     FS_ACKNOWLEDGE_LOSSES = 50, /* slot: acknowledges the losses recorded up to that slot.
                                    EALREADY: none of them is unacknowledged */
-    /* Snapshots (fs/store/tree_snapshots.h). From LEVEL_SIXTH on. ENOENT: none has the name. */
+    /* Snapshots (fs/store/tree_snapshots.h). ENOENT: none has the name. */
     /* name flags(enum tree_snapshot_rule) number(the rule's period); outcome.offset is its slot.
      * Deletes the rule's oldest snapshots beyond its count. EEXIST; ENOSPC; EOVERFLOW: there are
      * too many; EALREADY: the rule is off, or its latest snapshot had that period */
     FS_SNAPSHOT = 51,
-    FS_SNAPSHOT_DELETE = 52,   /* name; from LEVEL_CONDITIONS on, slot(that it must have, or 0) */
+    FS_SNAPSHOT_DELETE = 52,   /* name slot(that it must have, or 0) */
     FS_SNAPSHOT_KEEP = 53,     /* name: the schedule will not delete it */
     FS_SNAPSHOT_SCHEDULE = 54, /* data(how many to keep, as a little-endian u16 for each rule from
                                   TREE_SNAPSHOT_HOURLY on, or TREE_SNAPSHOT_KEEP_SAME). EOVERFLOW:
@@ -120,32 +119,32 @@ enum fs_op {
     FS_SNAPSHOT_ACCESS = 55,   /* flags(enum tree_snapshot_access) number(the group) */
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */
-    FS_SNAPSHOT_BACKED_UP = 71, /* name: it has a good backup. From LEVEL_EIGHTH on */
-    /* Jobs and snapshots in use (fs/store/read/job_record.h). From LEVEL_TWELFTH on. */
+    FS_SNAPSHOT_BACKED_UP = 71, /* name: it has a good backup */
+    /* Jobs and snapshots in use (fs/store/read/job_record.h). */
     FS_SNAPSHOT_PIN = 72,    /* data(struct pin_set): replaces the pins of the author */
     FS_SNAPSHOT_EXPIRE = 73, /* name: as FS_SNAPSHOT_DELETE. EBUSY: it is in use */
     /* flags(enum job_step) data(struct job). The errors of job_list_step(); EBUSY: another restore
      * of these files is running; ESTALE: the snapshot is deleted */
     FS_JOB = 74,
-    /* Quotas (fs/store/records/quota.h). From LEVEL_SIXTH on. EBUSY: a scan must finish first. */
+    /* Quotas (fs/store/records/quota.h). EBUSY: a scan must finish first. */
     FS_QUOTA_SET = 57,    /* ino(a directory) flags(FS_QUOTA_*) size(bytes) offset(inodes); a limit
                              of 0 is none. EOVERFLOW: there are too many quotas */
     FS_QUOTA_REMOVE = 58, /* ino. ENOENT: it has no quota; EPERM: it is exclusive */
     FS_QUOTA_SCAN = 59,   /* counts the next files of a new quota. EALREADY: none are left */
-    /* From LEVEL_EIGHTH on: ino flags(FS_OWNER_*) number(the quota's generation); outcome.offset
-     * is the new generation. ENOENT; ECANCELED: the generation differs; EBUSY: a different owner is
-     * alive; EPERM: the author is fenced or removed; EAGAIN: the quota's scan, or an earlier
-     * command of the session, must come first */
+    /* ino flags(FS_OWNER_*) number(the quota's generation); outcome.offset is the new generation.
+     * ENOENT; ECANCELED: the generation differs; EBUSY: a different owner is alive; EPERM: the
+     * author is fenced or removed; EAGAIN: the quota's scan, or an earlier command of the session,
+     * must come first */
     FS_QUOTA_OWNER = 65,
-    /* From LEVEL_THIRTEENTH on: ino node. The quota refuses the changes of that member. ENOENT; EBUSY:
-     * its session has not expired; EPERM: the author is barred, fenced or removed; EAGAIN: the
-     * quota's scan must finish first, or the node is not a member */
+    /* ino node. The quota refuses the changes of that member. ENOENT; EBUSY: its session has not
+     * expired; EPERM: the author is barred, fenced or removed; EAGAIN: the quota's scan must finish
+     * first, or the node is not a member */
     FS_QUOTA_BAR = 76,
     FS_QUOTA_UNBAR = 77, /* ino. Ends the author's bar. ENOENT; EAGAIN: as for FS_FENCE_END */
-    /* From LEVEL_CLOSE_EVENTS on: inos slot flags(FS_CLOSE_WANTED). The author and the ended
-     * sessions have closed those of these files that have not changed after that slot */
+    /* inos slot flags(FS_CLOSE_WANTED). The author and the ended sessions have closed those of
+     * these files that have not changed after that slot */
     FS_CLOSE = 79,
-    /* Fences (fs/apply/apply_fence.h). From LEVEL_SEVENTH on. */
+    /* Fences (fs/apply/apply_fence.h). */
     FS_FENCE = 60,   /* node name. ENOENT: no member has both; EALREADY */
     FS_UNFENCE = 61, /* node name. Likewise */
     /* epoch data(services of the author, as little-endian u16s): their fences end. EAGAIN: the
@@ -153,22 +152,22 @@ enum fs_op {
     FS_FENCE_END = 62,
     FS_MOUNTED = 63,          /* the author has a new mount. EAGAIN: as for FS_FENCE_END */
     FS_SET_LOCK_TIMEOUT = 64, /* number(seconds). ERANGE */
-    FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_TWELFTH on */
+    FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE */
 };
 
-/* The operation code of an FS_WRITE with `is_stripped`. From LEVEL_FOURTEENTH on. */
+/* The operation code of an FS_WRITE with `is_stripped`. */
 enum { FS_STRIPPED_WRITE_CODE = 78 };
 
 /* The outcome of a change without `has_service` while its host has a fence. The change has no
  * effect, and is to be submitted again with its caller's service. */
 #define FS_NEEDS_SERVICE ENOKEY
 /* With FS_NEEDS_SERVICE, `from` can be this plus a service whose change must fail instead, because
- * the file was fenced for it in that slot. From LEVEL_ELEVENTH on. */
+ * the file was fenced for it in that slot. */
 #define FS_FENCED_SERVICE (UINT64_C(1) << 16)
 
 enum { READY_SIZE = 16 }; /* bytes of a member in the data of FS_RAISE_LEVEL */
-/* The flags of an FS_AHEAD, or of an FS_FORGET as a no-op, from LEVEL_FIFTH on: the author waits
- * until the slot is chosen (consensus/witness.h). Apply ignores them. */
+/* The flags of an FS_AHEAD, or of an FS_FORGET as a no-op: the author waits until the slot is
+ * chosen (consensus/witness.h). Apply ignores them. */
 enum { FS_ASKS_SYNC = 1 };
 /* Bytes of data in an FS_AHEAD: any change fits that FUSE can ask for. */
 enum { AHEAD_DATA_MAX = COMMAND_SIZE_MAX - 64 };
@@ -185,8 +184,8 @@ enum {
 
 enum {
     FS_INVITE_VOTER = 1 << 0,
-    FS_INVITE_ARBITER = 1 << 1, /* from LEVEL_EIGHTH on */
-    FS_INVITE_LIGHT = 1 << 2,   /* from LEVEL_FOURTEENTH on */
+    FS_INVITE_ARBITER = 1 << 1,
+    FS_INVITE_LIGHT = 1 << 2,
     FS_INVITE_FLAGS = FS_INVITE_VOTER | FS_INVITE_ARBITER | FS_INVITE_LIGHT,
 };
 
@@ -208,7 +207,7 @@ enum {
 
 /* The verdict of FS_QUOTA_SET, and of the commands that set a setting of the cluster. */
 enum fs_set_verdict {
-    FS_VALUE_UNKNOWN = 0, /* below LEVEL_CONDITIONS */
+    FS_VALUE_UNKNOWN = 0, /* under OLD_NO_SETTING_VERDICT (migrate/old_rules.h) */
     FS_VALUE_SAME = 1,
     FS_VALUE_CHANGED = 2,
 };
@@ -233,9 +232,9 @@ enum fs_set { /* bits of fs_command.set */
               FS_SET_MTIME_NOW = 1 << 7,
               FS_SET_KILL_PRIV = 1
                                  << 8, /* truncate by an unprivileged caller: suid and sgid fall */
-              /* EPERM unless the inode belongs to `uid`. From LEVEL_FOURTH on. */
+              /* EPERM unless the inode belongs to `uid`. */
               FS_SET_AS_OWNER = 1 << 9,
-              /* A truncation by path, which no close follows. From LEVEL_CLOSE_EVENTS on. */
+              /* A truncation by path, which no close follows. */
               FS_SET_UNOPENED = 1 << 10,
 };
 
@@ -243,19 +242,19 @@ enum {
     FS_WRITE_APPEND = 1 << 0,    /* at the end of the file as it is at apply */
     FS_WRITE_KILL_PRIV = 1 << 1, /* suid and sgid fall; security.capability always does */
     /* Its outcome is that of the FS_COPY for which it stands: a call that is repeated to the next
-     * daemon may be the one there and the other here. From LEVEL_THIRD on. */
+     * daemon may be the one there and the other here. */
     FS_WRITE_COPIED = 1 << 2,
     /* Pages of a mapping. The part beyond the end of the file is discarded, because the kernel has
-     * missed a truncation. From LEVEL_SEVENTH on. */
+     * missed a truncation. */
     FS_WRITE_MAPPED = 1 << 3,
 };
 
 enum { FS_GROUPS_MAX = 1024 };
 #define FS_GROUP_ANY UINT32_MAX /* in `groups`: the caller is privileged */
 
-/* From LEVEL_LATE_CHANGES on, this makes an FS_WRITE, or an FS_SETATTR without a size, a late change:
- * its call has returned, but its claim generation has ended without it (fs/apply/apply_late.h). A
- * late change always has a service. */
+/* This makes an FS_WRITE, or an FS_SETATTR without a size, a late change: its call has returned,
+ * but its claim generation has ended without it (fs/apply/apply_late.h). A late change always has a
+ * service. */
 struct fs_late {
     uint64_t generation; /* 0: the change is not late */
     uint64_t number;     /* in that generation */
@@ -271,7 +270,7 @@ struct fs_command {
     uint32_t gid;
     uint64_t through; /* handle that something was locked through, of the file `ino`: EIO if that
                          was broken. 0: none; any op */
-    bool has_service; /* from LEVEL_SEVENTH on; any op */
+    bool has_service; /* any op */
     uint16_t service; /* of the caller (consensus/state/fences.h) */
     struct fs_late late;
     /* Fields that share a union are encoded at the same place. */
@@ -307,8 +306,8 @@ struct fs_command {
     struct fs_lock lock;
     const uint8_t *inos; /* FS_FORGET: count little-endian u64s */
     uint32_t ino_count;
-    /* From LEVEL_FOURTH on, and optional: further groups of the caller, as little-endian u32s. A
-     * change that clears suid keeps sgid if the file's group is among them. */
+    /* Optional: further groups of the caller, as little-endian u32s. A change that clears suid
+     * keeps sgid if the file's group is among them. */
     uint32_t group_count;
     const uint8_t *groups;
 };
@@ -337,7 +336,7 @@ uint32_t fs_command_changes(const void *bytes, size_t size);
 /* Checks the operation of an encoded command without decoding it. */
 bool fs_command_has_op(const void *bytes, size_t size, enum fs_op op);
 const char *fs_op_name(enum fs_op op);
-/* The level from which on @op is a command; 0: it always was. */
+/* The feature level from which on @op is a command; 0: the floor has it. */
 uint32_t fs_op_level(enum fs_op op);
 /* The same for @c, including its flags and optional fields. */
 uint32_t fs_command_level(const struct fs_command *c);

@@ -64,8 +64,8 @@ struct job_list {
 void job_encode(struct writer *w, const struct job *job);
 bool job_decode(struct cursor *c, struct job *job);
 
-/* Returns true if both are restores, and one's path contains the other's. From the feature @level
- * LEVEL_CONDITIONS on, a truncated path overlaps all paths that begin with its recorded part. */
+/* Returns true if both are restores, and one's path contains the other's. A truncated path
+ * overlaps all paths that begin with its recorded part. @level is that of the store. */
 bool job_overlaps(const struct job *a, const struct job *b, uint32_t level);
 /* Returns true if @job protects its source from automatic deletion at @now_ns. */
 bool job_pins_snapshot(const struct job *job, uint64_t now_ns);

@@ -328,7 +328,7 @@ void lock_table_revoke(struct lock_table *t, uint64_t node, uint16_t service)
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         struct lock *l = &t->held[i];
-        /* Below LEVEL_ELEVENTH, a lock with FS_LOCK_NO_FENCE names no service. */
+        /* A stored lock with FS_LOCK_NO_FENCE may name no service. */
         bool has_service = !(l->as.flags & FS_LOCK_NO_FENCE) || lock_service(l) != SERVICE_ANY;
         if (l->node == node && is_silent(l) && has_service &&
             fence_covers(service, lock_service(l)))

@@ -28,12 +28,11 @@ enum fs_lock_flags {
     FS_LOCK_OPEN_FILE = 1 << 3, /* OFD: its waits are in no search for deadlocks */
     FS_LOCK_TRY = 1 << 5, /* without FS_LOCK_WAIT: until it is known that who has it has not closed
                              the file (see lock_may_be_closed()) */
-    /* With FS_LOCK_TRY, for F_GETLK: waits in the same way, but a grant leaves nothing held. From
-     * LEVEL_FOURTH on. */
+    /* With FS_LOCK_TRY, for F_GETLK: waits in the same way, but a grant leaves nothing held. */
     FS_LOCK_PROBE = 1 << 6,
-    /* From LEVEL_SEVENTH on, like the owner's service in the upper 16 bits. */
     FS_LOCK_NO_FENCE = 1 << 7, /* its revocation does not fence its service */
     FS_LOCK_ONE_HOST = 1 << 8, /* it revokes shared locks too (fs/fuse/locks/host_memory.h) */
+    /* The upper 16 bits are the owner's service. */
     FS_LOCK_FLAGS = 0xf | FS_LOCK_TRY | FS_LOCK_PROBE | FS_LOCK_NO_FENCE | FS_LOCK_ONE_HOST,
     /* Of a record alone. It was taken away by an operator: it is in nobody's way, and stays until
      * the file is closed, so that nothing is written through its handle any more. */
@@ -43,7 +42,7 @@ enum fs_lock_flags {
     /* Only in a record, with FS_LOCK_BROKEN. FS_LOCK_SILENT stays set until apply has fenced the
      * owner, in the same slot. */
     FS_LOCK_REVOKED = 1 << 10,
-    /* Only in a record, with FS_LOCK_REVOKED, from LEVEL_ELEVENTH on. The owner has unlocked or
+    /* Only in a record, with FS_LOCK_REVOKED. The owner has unlocked or
      * closed it, and `id` is that of the unlock. FS_LOCK_NO_FENCE is added when the fence ends. */
     FS_LOCK_RELEASED = 1 << 11,
 };
@@ -130,7 +129,7 @@ void lock_table_forget(struct lock_table *t, uint64_t node);
 /* Revokes all locks of @former, and assigns the records to @node. */
 void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node);
 
-/* ---- from LEVEL_ELEVENTH on ---- */
+/* ---- releasing revoked locks ---- */
 
 /* Removes the range of the unlock @l from its owner's revoked locks. A lock of which nothing
  * remains is released. */

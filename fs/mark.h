@@ -1,7 +1,7 @@
 /* fs/mark.h: the mark of a file that is likely to shrink.
  *
  * Reads during a truncation are exact only on a direct descriptor, which must be chosen at open
- * (fs/fuse/descriptor.h). From LEVEL_MARKS on, a truncation or an append therefore marks the inode,
+ * (fs/fuse/descriptor.h). A truncation or an append therefore marks the inode,
  * where a host finds it even after a reboot or a state transfer.
  *
  * A mark is twice the last hour in which it is valid, counted from 1970, plus 1 for a truncation.

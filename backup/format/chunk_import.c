@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "base/level.h"
 #include "fs/store/chunk_internal.h"
 #include "fs/store/sharing/chunk_clone.h"
+#include "migrate/old_rules.h"
 
 enum { ENTRIES_MIN = 64 };
 
@@ -90,7 +90,8 @@ int chunk_import(struct store *s, uint64_t data, uint64_t index, const uint8_t *
     uint64_t hash = XXH3_64bits(bytes, size) | 1;
     struct entry *e = entry_for(table, hash);
     /* Chunks are indexed at every feature level, because the level can rise within a chain. */
-    int rc = e->hash && s->membership.level >= LEVEL_EIGHTH ? has_bytes(s, e, bytes, size) : 0;
+    bool may_share = !old_rule_applies(s->membership.level, OLD_UNSHARED_SPACE);
+    int rc = e->hash && may_share ? has_bytes(s, e, bytes, size) : 0;
     if (rc) {
         const struct chunk_clone clone = {{s, e->data, e->index}, data, index, size};
         return rc < 0 ? rc : share(s, e, &clone, blocks);

@@ -1,4 +1,4 @@
-/* backup/format/dump.h: a backup of the whole store from LEVEL_EIGHTH on. It has the header of
+/* backup/format/dump.h: a backup of the whole store. It has the header of
  * fs/store/maintenance/backup.h, and then the keys and values of all tables in frames
  * (backup/format/framing.h). File data comes last, so a truncated backup still describes the
  * files whose data it contains. */

@@ -1,4 +1,4 @@
-/* backup/format/framing.h: the layout of all backups from LEVEL_EIGHTH on, which confines damage
+/* backup/format/framing.h: the layout of all backups, which confines damage
  * to the file data that it hits. docs/internals/disk-format.md has the byte offsets.
  *
  * The header is followed by frames. Each frame can be found and verified without its neighbours,

@@ -190,7 +190,7 @@ static int step_check(struct tree_export *e)
 
 static int step(struct tree_export *e)
 {
-    static int (*const steps[])(struct tree_export * e) = {
+    static int (*const steps[])(struct tree_export *e) = {
         [EXPORT_INODE] = step_inode,  [EXPORT_ENTRIES] = step_entry, [EXPORT_XATTRS] = step_xattr,
         [EXPORT_CHUNKS] = step_chunk, [EXPORT_CHECK] = step_check,
     };
@@ -222,19 +222,14 @@ int tree_export_next(struct tree_export *e, struct store_reader *r, size_t *size
     ASSERT(e->phase != EXPORT_DONE);
     *size = 0;
     if (e->phase == EXPORT_HEADER) {
-        e->checksum = tree_header_encode(&e->header, e->block);
+        (void)tree_header_encode(&e->header, e->block);
         e->phase = EXPORT_INODE;
         *size = TREE_HEADER_SIZE;
         return 0;
     }
-    e->out = writer_of(e->block + TREE_BLOCK_HEAD_SIZE, TREE_BLOCK_SIZE_MAX);
+    e->out = writer_of(e->block, TREE_BLOCK_SIZE_MAX);
     int rc = fill_block(e, r);
-    if (rc || e->out.size == 0)
-        return rc;
-    struct writer head = writer_of(e->block, TREE_BLOCK_HEAD_SIZE);
-    e->checksum = tree_block_checksum(e->out.start, e->out.size, e->checksum);
-    write_u32(&head, (uint32_t)e->out.size);
-    write_u64(&head, e->checksum);
-    *size = TREE_BLOCK_HEAD_SIZE + e->out.size;
-    return 0;
+    if (rc == 0)
+        *size = e->out.size;
+    return rc;
 }

@@ -24,7 +24,6 @@ struct tree_export {
     uint64_t steps_max; /* per read transaction */
     uint64_t sum_base;  /* the number of items that are summed even for the smallest change */
     enum tree_export_phase phase;
-    uint64_t checksum;
 
     /* The current inode. */
     struct inode_pair pair;
@@ -34,14 +33,14 @@ struct tree_export {
     struct tree_sum sum;
 
     struct writer out;
-    uint8_t block[TREE_BLOCK_HEAD_SIZE + TREE_BLOCK_SIZE_MAX];
+    uint8_t block[TREE_BLOCK_SIZE_MAX];
 };
 
 /* @base is NULL for a full backup, and otherwise older than @snapshot. */
 void tree_export_init(struct tree_export *e, struct store *s, uint64_t cluster_id,
                       const struct tree_snapshot *base, const struct tree_snapshot *snapshot);
-/* Puts the next bytes of the backup into e->block; there may be none. @r is not open. Call until
- * e->phase is EXPORT_DONE. Returns 0; -EIDRM if a snapshot was deleted; or -errno. */
+/* Puts the header, or the next records, into e->block; there may be none. @r is not open. Call
+ * until e->phase is EXPORT_DONE. Returns 0; -EIDRM if a snapshot was deleted; or -errno. */
 int tree_export_next(struct tree_export *e, struct store_reader *r, size_t *size);
 
 #endif

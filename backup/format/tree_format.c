@@ -62,11 +62,6 @@ bool tree_header_decode(const uint8_t bytes[TREE_HEADER_SIZE], struct tree_heade
            h->next_ino > FS_ROOT_INO && h->next_ino < counter_max;
 }
 
-uint64_t tree_block_checksum(const uint8_t *records, size_t size, uint64_t previous)
-{
-    return XXH3_64bits_withSeed(records, size, previous);
-}
-
 enum tree_record tree_record_skip(struct cursor *c)
 {
     struct inode inode;

@@ -1,10 +1,9 @@
 /* backup/format/tree_format.h: the format of snapshot backups, which hold one snapshot or
  * its difference from an older one. docs/internals/disk-format.md has the byte offsets.
  *
- * A header is followed by blocks of records. The checksum of each block is seeded with the previous
- * checksum, so a block is valid only at its own place in its own file. The records describe one
- * inode after the other, in ascending order. A full backup is the difference from an empty tree.
- * From LEVEL_EIGHTH on, the file has frames instead of blocks (backup/format/tree_framing.h). */
+ * A header is followed by records, in frames (backup/format/tree_framing.h) or in the blocks of
+ * migrate/backup/old_blocks.h. The records describe one inode after the other, in ascending order.
+ * A full backup is the difference from an empty tree. */
 #ifndef BACKUP_TREE_FORMAT_H
 #define BACKUP_TREE_FORMAT_H
 
@@ -15,8 +14,7 @@
 enum {
     TREE_MAGIC_SIZE = 8,
     TREE_HEADER_SIZE = TREE_MAGIC_SIZE + 4 + 2 * 8 + 1 + 2 * (2 * 8 + TREE_SNAPSHOT_NAME_MAX) + 8,
-    TREE_BLOCK_HEAD_SIZE = 4 + 8,         /* size, checksum */
-    TREE_BLOCK_SIZE_MAX = 1 << 20,        /* of the records */
+    TREE_BLOCK_SIZE_MAX = 1 << 20,        /* of the records of one transaction */
     TREE_RECORD_SIZE_MAX = 512 + 0x10000, /* an extended attribute */
 };
 
@@ -49,12 +47,11 @@ struct tree_header {
     struct tree_identity base, snapshot;
 };
 
-/* Returns the checksum, which is the seed of the first block. */
+/* Returns the checksum. */
 uint64_t tree_header_encode(const struct tree_header *h, uint8_t bytes[TREE_HEADER_SIZE]);
 /* Returns false if the header is corrupt. */
 bool tree_header_decode(const uint8_t bytes[TREE_HEADER_SIZE], struct tree_header *h,
                         uint64_t *checksum);
-uint64_t tree_block_checksum(const uint8_t *records, size_t size, uint64_t previous);
 
 /* Moves @c past one record, and returns its kind. */
 enum tree_record tree_record_skip(struct cursor *c);

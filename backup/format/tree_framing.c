@@ -1,7 +1,6 @@
 #include "backup/format/tree_framing.h"
 
 #include "base/assert.h"
-#include "base/level.h"
 
 enum { HOLE_SIZE = 1 + 8 + 4 }; /* a TREE_CHUNK without data */
 
@@ -18,11 +17,11 @@ static int write_next_record(struct framing_writer *w, struct cursor *c)
 
 int tree_framing_write(struct framing_writer *w, const struct tree_export *e, size_t size)
 {
-    if (e->header.level < LEVEL_EIGHTH || size == 0)
-        return w->sink.put(w->sink.context, e->block, size);
+    if (size == 0)
+        return 0;
     if (w->offset == 0)
         return framing_write_header(w, e->block, size);
-    struct cursor c = cursor_of(e->block + TREE_BLOCK_HEAD_SIZE, size - TREE_BLOCK_HEAD_SIZE);
+    struct cursor c = cursor_of(e->block, size);
     int rc = 0;
     while (rc == 0 && c.left > 0)
         rc = write_next_record(w, &c);

@@ -7,13 +7,13 @@
 #include "backup/format/chunk_import.h"
 #include "base/disk.h"
 #include "base/hash.h"
-#include "base/level.h"
 #include "fs/store/acl.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
 #include "fs/store/members.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
+#include "migrate/old_formats.h"
 
 /* Only a checkpoint makes freed pages reusable, and the file never shrinks. They must therefore
  * stay within the part of the disk that the daemon allows for them (state/shares.h). */
@@ -293,7 +293,7 @@ static int take_end(struct tree_import *i, struct cursor *c)
 
 static int take_record(struct tree_import *i, struct cursor *c)
 {
-    static int (*const takers[])(struct tree_import * i, struct cursor * c) = {
+    static int (*const takers[])(struct tree_import *i, struct cursor *c) = {
         [TREE_END] = take_end,     [TREE_INODE] = take_inode, [TREE_INODE_GONE] = take_inode_gone,
         [TREE_ENTRY] = take_entry, [TREE_XATTR] = take_xattr, [TREE_XATTR_GONE] = take_xattr_gone,
         [TREE_CHUNK] = take_chunk, [TREE_CHECK] = take_check,
@@ -313,7 +313,8 @@ static int begin_membership(struct store *s, const struct tree_header *h)
     membership_begin(&m, &nobody, 1);
     m.level = h->level;
     m.ahead = h->ahead;
-    m.stale_access = h->level >= LEVEL_TWELFTH ? STALE_ACCESS_ROOT : STALE_ACCESS_UNDECIDED;
+    if (old_format_has(h->level, PART_STALE_ACCESS))
+        m.stale_access = STALE_ACCESS_ROOT;
     return store_begin_membership(s, &m);
 }
 

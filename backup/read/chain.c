@@ -13,6 +13,8 @@
 #include "backup/format/tree_import.h"
 #include "base/level.h"
 #include "fs/store/maintenance/backup.h"
+#include "migrate/backup/old_blocks.h"
+#include "migrate/old_formats.h"
 
 struct message {
     char *text;
@@ -131,7 +133,8 @@ static int read_header(struct chain *c, struct chain_file *f, struct message m)
     rc = read_exactly(f->fd, bytes + got, sizeof bytes - got, m);
     if (rc)
         return rc;
-    if (!tree_header_decode(bytes, &f->header, &f->checksum) || f->header.level < LEVEL_SIXTH)
+    if (!tree_header_decode(bytes, &f->header, &f->checksum) ||
+        !old_format_has(f->header.level, PART_SNAPSHOT_BACKUPS))
         return fail(m, "the backup header is corrupt" BACKUP_REMEDY);
     if (f->header.level > level_known())
         return fail(m, LEVEL_UNKNOWN);
@@ -245,9 +248,9 @@ static int read_frames(struct pass *p, size_t *size)
 
 static int begin_frames(struct pass *p, int fd, const uint8_t *head, size_t *size)
 {
-    uint8_t start[TREE_HEADER_SIZE + TREE_BLOCK_HEAD_SIZE];
+    uint8_t start[TREE_HEADER_SIZE + OLD_BLOCK_HEAD_SIZE];
     (void)tree_header_encode(p->header, start);
-    memcpy(start + TREE_HEADER_SIZE, head, TREE_BLOCK_HEAD_SIZE);
+    memcpy(start + TREE_HEADER_SIZE, head, OLD_BLOCK_HEAD_SIZE);
     p->frames = framing_reader_new(fd, start, sizeof start, TREE_HEADER_SIZE);
     return p->frames ? read_frames(p, size) : -ENOMEM;
 }
@@ -255,7 +258,7 @@ static int begin_frames(struct pass *p, int fd, const uint8_t *head, size_t *siz
 /* *@size is 0 at the end of the file. */
 static int read_block(struct pass *p, int fd, uint64_t *checksum, size_t *size)
 {
-    uint8_t head[TREE_BLOCK_HEAD_SIZE];
+    uint8_t head[OLD_BLOCK_HEAD_SIZE];
     if (p->frames)
         return read_frames(p, size);
     int rc = read_full(fd, head, 1, size, p->message);
@@ -267,15 +270,13 @@ static int read_block(struct pass *p, int fd, uint64_t *checksum, size_t *size)
     if (p->header && memcmp(head, FRAMING_MARKER, FRAMING_MARKER_SIZE) == 0)
         return begin_frames(p, fd, head, size);
     p->header = NULL;
-    struct cursor c = cursor_of(head, sizeof head);
-    *size = cursor_u32(&c);
-    if (*size == 0 || *size > TREE_BLOCK_SIZE_MAX)
+    *size = old_block_size(head);
+    if (*size == 0)
         return fail(p->message, "the backup has a corrupt block" BACKUP_REMEDY);
     rc = read_exactly(fd, p->records, *size, p->message);
     if (rc)
         return rc;
-    *checksum = tree_block_checksum(p->records, *size, *checksum);
-    if (cursor_u64(&c) != *checksum)
+    if (!old_block_verify(head, p->records, checksum))
         return fail(p->message, "the backup has a wrong checksum" BACKUP_REMEDY);
     count_bytes(p, sizeof head + *size);
     return 0;

@@ -9,6 +9,8 @@
 #include "backup/format/framing_reader.h"
 #include "base/level.h"
 #include "fs/store/maintenance/loader.h"
+#include "migrate/backup/old_whole.h"
+#include "migrate/old_formats.h"
 
 static void show_progress(struct whole_backup *b, uint64_t bytes)
 {
@@ -58,18 +60,42 @@ static int read_frames(struct whole_backup *b, const uint8_t *header, char *erro
     return rc;
 }
 
-int whole_backup_read(struct whole_backup *b, char *error, size_t error_size)
+/* A pipe cannot be rewound, so the bytes that the chain has read come first. Returns 0; -EBADMSG
+ * with a message in *@problem; or another -errno. */
+static int read_header(struct whole_backup *b, uint8_t header[BACKUP_HEADER_SIZE],
+                       const char **problem)
 {
-    uint8_t header[BACKUP_HEADER_SIZE];
     const int fd = b->chain->files[0].fd;
     size_t size = lseek(fd, 0, SEEK_SET) == 0 ? 0 : b->chain->start_size;
     memcpy(header, b->chain->start, size);
-    for (ssize_t got;
-         size < sizeof header && (got = read(fd, header + size, sizeof header - size)) > 0;)
-        size += (size_t)got;
-    if (size == sizeof header && !backup_header_decode(header, &b->header) &&
-        b->header.level >= LEVEL_EIGHTH && b->header.level <= level_known())
+    while (!*problem && size < BACKUP_HEADER_SIZE) {
+        ssize_t got = read(fd, header + size, BACKUP_HEADER_SIZE - size);
+        if (got > 0)
+            size += (size_t)got;
+        else if (got == 0)
+            *problem = "not a paxfs backup: the file is too short";
+        else if (errno == EISDIR)
+            *problem = "not a paxfs backup: it is a directory";
+        else if (errno != EINTR)
+            return -errno;
+    }
+    if (!*problem)
+        *problem = backup_header_decode(header, &b->header);
+    if (!*problem && b->header.level > level_known())
+        *problem = LEVEL_UNKNOWN;
+    return *problem ? -EBADMSG : 0;
+}
+
+int whole_backup_read(struct whole_backup *b, char *error, size_t error_size)
+{
+    uint8_t header[BACKUP_HEADER_SIZE];
+    const char *problem = nullptr;
+    int rc = read_header(b, header, &problem);
+    if (problem)
+        snprintf(error, error_size, "%s", problem);
+    if (rc == 0 && old_format_has(b->header.level, PART_FRAMES))
         return read_frames(b, header, error, error_size);
-    int rc = backup_read_rest(fd, header, size, &b->header, take_pages, b, error, error_size);
+    if (rc == 0)
+        rc = old_whole_read(b->chain->files[0].fd, header, take_pages, b, error, error_size);
     return rc == -EIO && !b->import ? framing_explain(rc, error, error_size) : rc;
 }

@@ -1,5 +1,5 @@
 /* backup/read/whole_backup.h: reads a backup of the whole store, in the format of
- * fs/store/maintenance/backup.h or of backup/format/dump.h. */
+ * backup/format/dump.h or of migrate/backup/old_whole.h. */
 #ifndef BACKUP_WHOLE_BACKUP_H
 #define BACKUP_WHOLE_BACKUP_H
 

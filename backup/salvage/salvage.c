@@ -6,11 +6,11 @@
 #include "backup/salvage/frame_scan.h"
 #include "backup/salvage/live_files.h"
 #include "backup/salvage/prune.h"
-#include "base/hash.h"
-#include "base/level.h"
 #include "fs/store/maintenance/backup.h"
 #include "migrate/backup/block_scan.h"
+#include "migrate/backup/old_whole.h"
 #include "migrate/backup/page_scan.h"
+#include "migrate/old_formats.h"
 
 struct salvage {
     struct store *store;
@@ -48,7 +48,7 @@ static bool decode_header(struct salvage_source *source, const uint8_t *bytes, s
     struct backup_header whole;
     uint64_t checksum;
     if (size >= TREE_HEADER_SIZE && tree_header_decode(bytes, &tree, &checksum) &&
-        tree.level >= LEVEL_SIXTH) {
+        old_format_has(tree.level, PART_SNAPSHOT_BACKUPS)) {
         source->header = tree;
         return true;
     }
@@ -67,9 +67,10 @@ void salvage_identify(struct salvage_source *source)
     const uint8_t *bytes = source->bytes;
     const size_t size = source->size;
     struct backup_frame label;
-    *source = (struct salvage_source){.bytes = bytes, .size = size, .header.level = LEVEL_SIXTH};
+    *source = (struct salvage_source){.bytes = bytes, .size = size};
+    source->header.level = old_format_first_level(PART_SNAPSHOT_BACKUPS);
     source->has_header = decode_header(source, bytes, size);
-    if (source->has_header && source->header.level < LEVEL_EIGHTH)
+    if (source->has_header && !old_format_has(source->header.level, PART_FRAMES))
         return;
     if (frame_scan_label(bytes, size, &label) &&
         (!source->has_header || memcmp(label.payload, bytes, label.size) == 0) &&
@@ -185,24 +186,16 @@ static int load_records(struct salvage *s, const struct salvage_source *source,
     return rc;
 }
 
-static bool is_intact_lmdb_backup(const struct salvage_source *source)
-{
-    if (source->is_framed || source->size < BACKUP_HEADER_SIZE + BACKUP_TRAILER_SIZE)
-        return false;
-    struct cursor stored = cursor_of(source->bytes + source->size - 8, 8);
-    return cursor_u64(&stored) == XXH3_64bits(source->bytes, source->size - 8);
-}
-
 static int salvage_store(struct salvage *s, const struct salvage_source *source)
 {
     struct store_import *import;
-    bool is_complete = is_intact_lmdb_backup(source);
+    bool is_complete = !source->is_framed && old_whole_is_intact(source->bytes, source->size);
     int rc = store_import_begin(s->store, &import);
     if (rc)
         return rc;
     if (is_complete)
         rc = store_import_write(import, source->bytes + BACKUP_HEADER_SIZE,
-                                source->size - BACKUP_HEADER_SIZE - BACKUP_TRAILER_SIZE);
+                                source->size - BACKUP_HEADER_SIZE - OLD_WHOLE_TRAILER_SIZE);
     else
         rc = load_records(s, source, import, &is_complete);
     if (rc || !is_complete) {

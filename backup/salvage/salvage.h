@@ -4,6 +4,7 @@
  *   snapshot backups:  frame_scan or block_scan ---------------------> rebuild -> prune
  *   the whole store:   frame_scan or page_scan -> loader -> live_files -> rebuild -> prune
  *
+ * block_scan and page_scan, in migrate/backup/, read the layouts without frames.
  * A backup of the whole store that has lost no record is installed as it is. */
 #ifndef BACKUP_SALVAGE_H
 #define BACKUP_SALVAGE_H

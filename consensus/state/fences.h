@@ -1,5 +1,5 @@
 /* consensus/state/fences.h: the programs of one member whose changes the cluster refuses. This is
- * part of the replicated membership, from LEVEL_SEVENTH on (docs/internals/locks.md).
+ * part of the replicated membership (docs/internals/locks.md).
  *
  * A service is a 16-bit number that identifies a systemd unit or a container on its host. */
 #ifndef CONSENSUS_STATE_FENCES_H

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
-#include "base/level.h"
+#include "migrate/old_formats.h"
 
 const char *membership_reason(enum membership_verdict verdict)
 {
@@ -195,7 +195,7 @@ void membership_begin(struct membership *m, const struct member *members, uint32
     ASSERT(count <= MEMBERS_MAX);
     memset(m, 0, sizeof *m);
     m->version = 1;
-    m->level = LEVEL_FIRST;
+    m->level = OLD_UNSTATED_LEVEL;
     for (uint32_t i = 0; i < count; i++) {
         ASSERT(members[i].node != 0);
         ASSERT(membership_seat(m, members[i].node) == MEMBERS_MAX);
@@ -232,8 +232,9 @@ static void remember_retired(struct membership *m, uint64_t node, const char *na
         memmove(m->retired_names, m->retired_names + 1, count * sizeof m->retired_names[0]);
     }
     m->retired[count] = node;
-    /* Lower levels store no name, so a host that has restarted would differ after the rise. */
-    set_text(m->retired_names[count], MEMBER_NAME_MAX, m->level >= LEVEL_CONDITIONS ? name : "");
+    /* A name that the record cannot store would be missing only on hosts that have restarted. */
+    bool is_stored = old_format_has(m->level, PART_RETIRED_NAMES);
+    set_text(m->retired_names[count], MEMBER_NAME_MAX, is_stored ? name : "");
 }
 
 static void leave(struct membership *m, uint32_t seat)

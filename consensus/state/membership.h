@@ -31,8 +31,8 @@ enum member_role {
 struct member {
     uint64_t node;         /* 0: the seat is free */
     enum member_role role; /* from slot `from` on */
-    bool is_arbiter;       /* it has no store; this never changes. From LEVEL_EIGHTH on */
-    bool is_light; /* a learner without file data; never changes. From LEVEL_FOURTEENTH on */
+    bool is_arbiter;       /* it has no store; this never changes */
+    bool is_light; /* a learner without file data; never changes */
     bool was_voter;        /* on slots below `from` */
     bool wants_vote;       /* a learner to be promoted once it has caught up ... */
     uint64_t replaces;     /* ... in the place of this voter; 0: besides the others */
@@ -62,7 +62,7 @@ struct invitation {
     bool is_arbiter;
     bool is_light;
     /* Its member was removed for it, and no host has joined yet. It is kept after it has expired,
-     * and a new invitation of the name continues it. From LEVEL_CONDITIONS on. */
+     * and a new invitation of the name continues it. */
     bool is_vacancy;
     uint64_t replaces;
     uint64_t used_by; /* node id; 0: not yet. The same node may come again */
@@ -85,14 +85,14 @@ enum stale_access {
 struct membership {
     uint64_t version;                    /* grows with each change */
     uint32_t level;                      /* base/level.h; 0: never begun */
-    enum membership_ahead ahead;         /* from LEVEL_THIRD on */
-    uint32_t lock_timeout_s;             /* from LEVEL_SEVENTH on; 0: the default */
-    enum stale_access stale_access;      /* from LEVEL_TWELFTH on */
+    enum membership_ahead ahead;
+    uint32_t lock_timeout_s;             /* 0: the default */
+    enum stale_access stale_access;
     uint64_t from, clock_from, clock_ns; /* see struct configuration */
     struct member members[MEMBERS_MAX];  /* by seat */
     struct invitation invitations[INVITATIONS_MAX];
     uint64_t retired[RETIRED_MAX]; /* newest last; 0: none */
-    /* Their names; "" for those that have left below LEVEL_CONDITIONS. */
+    /* Their names; "" for those that left before names were stored. */
     char retired_names[RETIRED_MAX][MEMBER_NAME_MAX + 1];
 };
 
@@ -122,7 +122,8 @@ enum membership_verdict {
 /* Why, as a person reads it: a part of a sentence. */
 const char *membership_reason(enum membership_verdict verdict);
 
-/* A cluster begins: @members, sorted by name, are voters in the seats 0, 1, ... */
+/* A cluster begins: @members, sorted by name, are voters in the seats 0, 1, ... Its feature level
+ * is OLD_UNSTATED_LEVEL (migrate/old_formats.h) until the caller sets one. */
 void membership_begin(struct membership *m, const struct member *members, uint32_t count);
 bool membership_is_empty(const struct membership *m); /* never begun */
 
@@ -172,8 +173,8 @@ enum membership_verdict membership_set_address(struct membership *m, uint64_t no
 /* Returns the members other than @node that must leave @address before @node can have it, as a mask
  * of member indexes. */
 uint32_t membership_occupants(const struct membership *m, uint64_t node, const char *address);
-/* Like membership_set_address(), but gives the occupants of @address the previous address of @node.
- * From LEVEL_TENTH on. */
+/* Like membership_set_address(), but gives the occupants of @address the previous address of
+ * @node. */
 enum membership_verdict membership_take_address(struct membership *m, uint64_t node,
                                                 const char *address);
 

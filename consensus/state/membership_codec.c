@@ -3,26 +3,21 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
-#include "base/level.h"
 #include "consensus/state/membership_internal.h"
+#include "migrate/old_formats.h"
 
 enum {
-    FORMAT_FIRST = 1, /* LEVEL_FIRST: does not contain the feature level */
-    FORMAT_SECOND = 2,
-    FORMAT_THIRD = 3,  /* from LEVEL_THIRD: adds `ahead` */
-    FORMAT_FOURTH = 4, /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
-    FORMAT_FIFTH = 5,  /* from LEVEL_TWELFTH: appends `stale_access` */
-    FORMAT = 6,        /* from LEVEL_CONDITIONS: appends the names of the retired members */
+    FORMAT = 6,
     FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
     INVITATION_SIZE_MAX = 8 + SECRET_SIZE + 1 + MEMBER_NAME_MAX + 1 + 8 + 8,
     FLAG_WAS_VOTER = 1,
     FLAG_WANTS_VOTE = 2,
-    FLAG_ARBITER = 4, /* of a member or an invitation, from LEVEL_EIGHTH on */
-    FLAG_LIGHT = 8,   /* likewise, from LEVEL_FOURTEENTH on */
+    FLAG_ARBITER = 4, /* of a member or an invitation */
+    FLAG_LIGHT = 8,   /* likewise */
     FLAG_INVITED_VOTER = 1,
-    FLAG_VACANCY = 2, /* from LEVEL_CONDITIONS on */
+    FLAG_VACANCY = 2,
     FLAG_HOST_FENCED = 1,
     FLAG_NEEDS_MOUNT = 2,
 };
@@ -65,23 +60,21 @@ static void encode_invitation(struct writer *w, const struct invitation *v)
     write_bytes(w, v->secret, SECRET_SIZE);
     write_text(w, v->name, MEMBER_NAME_MAX);
     write_u8(w, (uint8_t)((v->wants_vote ? FLAG_INVITED_VOTER : 0) |
-                          (v->is_vacancy ? FLAG_VACANCY : 0) |
-                          (v->is_arbiter ? FLAG_ARBITER : 0) | (v->is_light ? FLAG_LIGHT : 0)));
+                          (v->is_vacancy ? FLAG_VACANCY : 0) | (v->is_arbiter ? FLAG_ARBITER : 0) |
+                          (v->is_light ? FLAG_LIGHT : 0)));
     write_u64(w, v->replaces);
     write_u64(w, v->used_by);
 }
 
+static bool has(const struct membership *m, enum format_part part)
+{
+    return old_format_has(m->level, part);
+}
+
 static uint8_t format_of(uint32_t level)
 {
-    if (level <= LEVEL_FIRST)
-        return FORMAT_FIRST;
-    if (level < LEVEL_THIRD)
-        return FORMAT_SECOND;
-    if (level < LEVEL_SEVENTH)
-        return FORMAT_THIRD;
-    if (level < LEVEL_TWELFTH)
-        return FORMAT_FOURTH;
-    return level < LEVEL_CONDITIONS ? FORMAT_FIFTH : FORMAT;
+    uint8_t old = old_format_of_membership(level);
+    return old ? old : FORMAT;
 }
 
 static void encode_fencing(struct writer *w, const struct membership *m)
@@ -106,12 +99,12 @@ size_t membership_encode(const struct membership *m, void *bytes)
     write_u8(&w, format_of(m->level));
     write_u64(&w, m->version);
     write_u64(&w, m->from);
-    if (m->level > LEVEL_FIRST) {
+    if (has(m, PART_LEVEL)) {
         write_u32(&w, m->level);
         write_u64(&w, m->clock_from);
         write_u64(&w, m->clock_ns);
     }
-    if (m->level >= LEVEL_THIRD)
+    if (has(m, PART_AHEAD))
         write_u8(&w, (uint8_t)m->ahead);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         encode_member(&w, &m->members[i]);
@@ -123,11 +116,11 @@ size_t membership_encode(const struct membership *m, void *bytes)
     write_u8(&w, count);
     for (uint32_t i = 0; i < count; i++)
         write_u64(&w, m->retired[i]);
-    if (m->level >= LEVEL_SEVENTH)
+    if (has(m, PART_FENCES))
         encode_fencing(&w, m);
-    if (m->level >= LEVEL_TWELFTH)
+    if (has(m, PART_STALE_ACCESS))
         write_u8(&w, (uint8_t)m->stale_access);
-    for (uint32_t i = 0; m->level >= LEVEL_CONDITIONS && i < count; i++)
+    for (uint32_t i = 0; has(m, PART_RETIRED_NAMES) && i < count; i++)
         write_text(&w, m->retired_names[i], MEMBER_NAME_MAX);
     ASSERT(!w.failed);
     return w.size;
@@ -167,8 +160,8 @@ static bool is_consistent(const struct member *member)
 
 static bool are_known(const struct membership *m, unsigned flags, unsigned known)
 {
-    known |= m->level >= LEVEL_EIGHTH ? FLAG_ARBITER : 0;
-    known |= m->level >= LEVEL_FOURTEENTH ? FLAG_LIGHT : 0;
+    known |= has(m, PART_ARBITERS) ? FLAG_ARBITER : 0;
+    known |= has(m, PART_LIGHT_MEMBERS) ? FLAG_LIGHT : 0;
     return (flags & ~known) == 0;
 }
 
@@ -216,7 +209,7 @@ static bool decode_invitation(struct cursor *c, struct membership *m, uint32_t i
     v->replaces = cursor_u64(c);
     v->used_by = cursor_u64(c);
     v->expires_ns = expires_ns;
-    unsigned known = FLAG_INVITED_VOTER | (m->level >= LEVEL_CONDITIONS ? FLAG_VACANCY : 0);
+    unsigned known = FLAG_INVITED_VOTER | (has(m, PART_VACANCIES) ? FLAG_VACANCY : 0);
     return !c->failed && are_known(m, flags, known) && membership_has_valid_kind(v);
 }
 
@@ -269,9 +262,9 @@ static bool decode_level(struct cursor *c, struct membership *m)
     m->level = cursor_u32(c);
     m->clock_from = cursor_u64(c);
     m->clock_ns = cursor_u64(c);
-    uint8_t ahead = m->level < LEVEL_THIRD ? AHEAD_UNDECIDED : cursor_u8(c);
+    uint8_t ahead = has(m, PART_AHEAD) ? cursor_u8(c) : AHEAD_UNDECIDED;
     m->ahead = (enum membership_ahead)ahead;
-    return m->level > LEVEL_FIRST && ahead <= AHEAD_OFF;
+    return has(m, PART_LEVEL) && ahead <= AHEAD_OFF;
 }
 
 static bool decode_all(struct cursor *c, struct membership *m)
@@ -279,8 +272,9 @@ static bool decode_all(struct cursor *c, struct membership *m)
     uint8_t format = cursor_u8(c);
     m->version = cursor_u64(c);
     m->from = cursor_u64(c);
-    m->level = m->version > 0 ? LEVEL_FIRST : 0;
-    if ((format > FORMAT_FIRST && !decode_level(c, m)) || format != format_of(m->level))
+    m->level = m->version > 0 ? OLD_UNSTATED_LEVEL : 0;
+    bool states_level = format != format_of(OLD_UNSTATED_LEVEL);
+    if ((states_level && !decode_level(c, m)) || format != format_of(m->level))
         return false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (!decode_member(c, m, i))
@@ -291,11 +285,11 @@ static bool decode_all(struct cursor *c, struct membership *m)
             return false;
     }
     bool has_voter = membership_voter_count(m) > 0;
-    if (!decode_retired(c, m) || (format >= FORMAT_FOURTH && !decode_fencing(c, m)))
+    if (!decode_retired(c, m) || (has(m, PART_FENCES) && !decode_fencing(c, m)))
         return false;
-    uint8_t access = format < FORMAT_FIFTH ? STALE_ACCESS_UNDECIDED : cursor_u8(c);
+    uint8_t access = has(m, PART_STALE_ACCESS) ? cursor_u8(c) : STALE_ACCESS_UNDECIDED;
     m->stale_access = (enum stale_access)access;
-    if (format >= FORMAT && !decode_retired_names(c, m))
+    if (has(m, PART_RETIRED_NAMES) && !decode_retired_names(c, m))
         return false;
     return access <= STALE_ACCESS_ALL && cursor_done(c) && has_voter == (m->version > 0);
 }

@@ -1,1 +1,1 @@
-paxfs_module(apply LINKS base consensus fs store)
+paxfs_module(apply LINKS base consensus fs store migrate_store)

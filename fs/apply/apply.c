@@ -5,7 +5,6 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/debug_assert.h"
-#include "base/level.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_late.h"
 #include "fs/apply/apply_quota.h"
@@ -20,6 +19,7 @@
 #include "fs/store/records/overlay.h"
 #include "fs/store/sessions.h"
 #include "fs/store/versions.h"
+#include "migrate/store/old_commands.h"
 
 static int apply_forget(struct apply *a)
 {
@@ -158,7 +158,8 @@ static int check_and_perform(struct apply *a)
 
 static int apply_command(struct apply *a)
 {
-    if (fs_command_level(a->c) > a->s->membership.level)
+    uint32_t level = a->s->membership.level;
+    if (fs_command_level(a->c) > level || old_command_level(a->c) > level)
         return EINVAL;
     return a->c->late.generation ? apply_late(a, check_and_perform) : check_and_perform(a);
 }

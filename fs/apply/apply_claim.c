@@ -75,8 +75,9 @@ int apply_claim(struct apply *a)
     struct inode inode;
     if (a->s->membership.ahead != AHEAD_ON)
         return EPERM;
-    int rc =
-        old_rule_applies(a->s->membership.level, OLD_REFUSED_CLAIM_RECALLS) ? 0 : check_unclaimed(a);
+    int rc = old_rule_applies(a->s->membership.level, OLD_REFUSED_CLAIM_RECALLS)
+                 ? 0
+                 : check_unclaimed(a);
     if (rc == 0)
         rc = find_target(a, &inode);
     if (rc)

@@ -14,6 +14,7 @@
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
 #include "migrate/old_rules.h"
+#include "migrate/store/old_space.h"
 
 static int check_file(const struct inode *inode)
 {
@@ -245,7 +246,7 @@ static int share_piece(struct apply *a, const struct source *from, struct chunk_
                        struct inode *to, uint64_t index, size_t size)
 {
     if (old_rule_applies(a->s->membership.level, OLD_UNSHARED_SPACE))
-        return chunk_share(a->s, chunk, to->data, index, size, &to->attr.blocks);
+        return old_space_share(a->s, chunk, to->data, index, size, &to->attr.blocks);
     const struct chunk_clone clone = {chunk, to->data, index, size};
     return makes_clones(a, from) ? chunk_clone(a->s, &clone, &to->attr.blocks) : 0;
 }

@@ -4,14 +4,14 @@
  * A host that was paused or partitioned can return after another host has taken over its service.
  * The old instance then continues to write, usually to other files than the one that it locked.
  *
- * From LEVEL_SEVENTH on, the locks of an expired session therefore become silent instead of free.
+ * The locks of an expired session therefore become silent instead of free.
  * The slot that grants a conflicting lock revokes the silent one, fences the owner's service, and
  * revokes that service's other locks. Every replica refuses the service's changes from that slot
  * on, until the owner's host reports that the locks are unlocked or closed. No clock is involved.
  *
- * From LEVEL_ELEVENTH on, a revoked lock also fences its own file. Until it is released, its service
- * cannot change the file. Afterwards the service cannot remove or replace the file while another
- * host holds a lock on it, because many programs remove their lock file when they stop.
+ * A revoked lock also fences its own file. Until it is released, its service cannot change the
+ * file. Afterwards the service cannot remove or replace the file while another host holds a lock on
+ * it, because many programs remove their lock file when they stop.
  *
  * The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_FENCE_H

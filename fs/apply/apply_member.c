@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/store/members.h"
+#include "migrate/old_formats.h"
 #include "migrate/old_rules.h"
 
 static void copy_text(char *to, size_t room, const char *from, uint32_t size)
@@ -37,11 +37,10 @@ static enum membership_verdict uninvite(struct apply *a)
     return membership_uninvite(&a->s->membership, a->c->data);
 }
 
-/* Nothing that a host of an older program would do with the log is what the others do. */
+/* A host whose program lacks the feature level would apply the log differently. */
 static bool is_outdated(const struct apply *a)
 {
-    uint32_t level = a->s->membership.level;
-    return level > LEVEL_FIRST && a->c->level < level;
+    return (a->c->level ? a->c->level : OLD_UNSTATED_LEVEL) < a->s->membership.level;
 }
 
 static enum membership_verdict join(struct apply *a)

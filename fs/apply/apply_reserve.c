@@ -5,6 +5,7 @@
 #include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/tree_snapshots.h"
 #include "migrate/old_rules.h"
+#include "migrate/store/old_space.h"
 
 static bool can_be_part_of_restore(const struct fs_command *c)
 {
@@ -45,8 +46,7 @@ int apply_with_reserve(struct apply *a, int (*perform)(struct apply *a))
     struct store *s = a->s;
     if (old_rule_applies(s->membership.level, OLD_UNSHARED_SPACE)) {
         int rc = perform(a);
-        bool has_risen = rc == 0 && !old_rule_applies(s->membership.level, OLD_UNSHARED_SPACE);
-        return has_risen ? restore_reserve_begin(s) : rc;
+        return rc ? rc : old_space_convert(s);
     }
     uint64_t newest = s->snapshots->totals.newest;
     bool can_spend = newest && s->meta.capacity && can_be_part_of_restore(a->c);

@@ -131,9 +131,8 @@ static uint64_t blocks_of(size_t size)
     return (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
 }
 
-/* Accounts for the replacement of @old by a chunk of @size bytes whose record costs @price. */
-static int count_blocks(struct store *s, const struct stored *old, size_t size, uint64_t price,
-                        uint64_t *blocks)
+int chunk_count_blocks(struct store *s, const struct stored *old, size_t size, uint64_t price,
+                       uint64_t *blocks)
 {
     uint64_t was = blocks_of(old->size), is = blocks_of(size);
     ASSERT(*blocks + is >= was);
@@ -369,8 +368,7 @@ static int compose(struct store *s, const struct edit *e, const struct stored *s
     return 0;
 }
 
-/* The chunk is about to be stored. True: its key is beyond all others. */
-static bool note_key(struct store *s, const struct stored *stored)
+bool chunk_note_key(struct store *s, const struct stored *stored)
 {
     bool is_last = memcmp(stored->key, s->scratch->key_max, CHUNK_KEY_SIZE) > 0;
     if (is_last)
@@ -390,7 +388,7 @@ static int edit_store(struct store *s, const struct edit *e, const struct stored
     chunk_checksum(bytes, e->size, head);
     record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
     struct record_value value = {
-        .prefix = head, .rest = record_val(bytes, e->size), .is_last = note_key(s, stored)};
+        .prefix = head, .rest = record_val(bytes, e->size), .is_last = chunk_note_key(s, stored)};
     value.changed = stored->live ? (struct byte_range){e->from, e->from + e->count}
                                  : (struct byte_range){0, e->size};
     return record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
@@ -401,7 +399,7 @@ static int edit_stub(struct store *s, const struct edit *e, const struct stored 
     uint8_t stub[CHUNK_STUB_SIZE];
     chunk_stub_encode(e->size, s->meta.applied, stub);
     struct record_value value = {
-        .prefix = stub, .rest = record_val(stub, 0), .is_last = note_key(s, stored)};
+        .prefix = stub, .rest = record_val(stub, 0), .is_last = chunk_note_key(s, stored)};
     int rc = versions_before_put(s, DB_CHUNKS, key_of(stored));
     return rc ? rc : record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
 }
@@ -421,7 +419,7 @@ static int edit_chunk(struct store *s, const struct edit *e, const struct stored
     int rc = e->size == 0  ? edit_remove(s, stored)
              : s->is_light ? edit_stub(s, e, stored)
                            : edit_store(s, e, stored);
-    return rc ? rc : count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
+    return rc ? rc : chunk_count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
 }
 
 int chunk_put_reference(struct store *s, const struct stored *old, struct chunk_reference ref,
@@ -430,60 +428,13 @@ int chunk_put_reference(struct store *s, const struct stored *old, struct chunk_
     uint8_t bytes[CHUNK_REFERENCE_SIZE];
     chunk_reference_encode(ref, s->meta.applied, bytes);
     struct record_value value = {
-        .prefix = bytes, .rest = record_val(bytes, 0), .is_last = note_key(s, old)};
+        .prefix = bytes, .rest = record_val(bytes, 0), .is_last = chunk_note_key(s, old)};
     int rc = versions_before_put(s, DB_CHUNKS, key_of(old));
     if (rc == 0)
         rc = shared_chunk_add_reference(s, ref, OWNER_LIVE);
     if (rc == 0)
         rc = record_store(s, DB_CHUNKS, key_of(old), record_of(old), &value);
-    return rc ? rc : count_blocks(s, old, ref.size, SPACE_REFERENCE, blocks);
-}
-
-/* Store a chunk from before LEVEL_FIFTH again, with a body. Its value and its term stay. */
-static int give_body(struct store *s, const struct stored *stored)
-{
-    struct chunk_view view;
-    int rc = view_of(s, s->txn, stored, &view);
-    if (rc)
-        return rc;
-    uint8_t head[CHUNK_HEAD_SIZE];
-    memcpy(head, stored->record.bytes, sizeof head);
-    chunk_view_copy(&view, view.size, s->scratch->bytes);
-    struct record_value value = {.prefix = head, .rest = record_val(s->scratch->bytes, view.size)};
-    return record_store(s, DB_CHUNKS, key_of(stored), &stored->record, &value);
-}
-
-int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
-                size_t size, uint64_t *blocks)
-{
-    if (s->is_light || !record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
-        return 0;
-    struct stored from, old;
-    int rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
-    if (rc == 0)
-        rc = chunk_find(s, s->txn, data, index, &old);
-    if (rc || from.live != size || old.live > size)
-        return rc;
-    /* Each step can move both chunks: a snapshot's chunk can be the very one that is replaced. */
-    rc = versions_before_put(s, DB_CHUNKS, key_of(&old));
-    if (rc == 0)
-        rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
-    if (rc == 0 && !from.record.body.number) {
-        prefetch_read(s, s->txn, source.data, source.index, source.index);
-        rc = give_body(s, &from);
-        if (rc == 0)
-            rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
-    }
-    if (rc)
-        return rc;
-    uint8_t head[CHUNK_HEAD_SIZE];
-    memcpy(head, from.record.bytes, CHUNK_HASH_SIZE);
-    record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
-    (void)note_key(s, &old);
-    rc = record_share(s, key_of(&old), record_of(&old), head, &from.record);
-    if (rc == 0)
-        rc = count_blocks(s, &old, size, space_of_chunk(size), blocks);
-    return rc ? rc : 1;
+    return rc ? rc : chunk_count_blocks(s, old, ref.size, SPACE_REFERENCE, blocks);
 }
 
 int chunk_add_replacement(struct store *s, const struct stored *old, uint64_t *freed,
@@ -635,7 +586,7 @@ static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_
     cache_writes_on_removal(s->cache_writes, old.name);
     int rc = versions_before_free(s, record_val(key, CHUNK_KEY_SIZE), removal.unused_since);
     if (rc == 0) /* may delete a shared chunk, so the cursor must still be at a record */
-        rc = count_blocks(s, &old, 0, 0, blocks);
+        rc = chunk_count_blocks(s, &old, 0, 0, blocks);
     if (rc == 0)
         rc = record_remove_at(s, DB_CHUNKS, cursor, record_val(key, CHUNK_KEY_SIZE), value);
     return rc;

@@ -56,11 +56,6 @@ struct chunk_source {
  * because its chunk_write() ignores the bytes for the rest of the slot. */
 int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8_t to[CHUNK_SIZE],
                         size_t *size);
-/* As chunk_write() of the first @size bytes of @source to the start of chunk @index, but without a
- * copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. Only this host shares the
- * bytes, so both chunks are charged. From LEVEL_EIGHTH on, chunk_clone() is used instead. */
-int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
-                size_t size, uint64_t *blocks);
 /* By how much chunk_write() would grow the space (fs/store/space.h). */
 int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size, uint64_t *growth);
 struct chunk_range {

@@ -32,6 +32,11 @@ int chunk_load(const struct store *s, MDB_txn *txn, const struct stored *stored,
  * the space of the version that this saves. */
 int chunk_add_replacement(struct store *s, const struct stored *old, uint64_t *freed,
                           uint64_t *taken);
+/* Call before @stored is written. Returns true if its key is beyond all others. */
+bool chunk_note_key(struct store *s, const struct stored *stored);
+/* Accounts for the replacement of @old by a chunk of @size bytes whose record costs @price. */
+int chunk_count_blocks(struct store *s, const struct stored *old, size_t size, uint64_t price,
+                       uint64_t *blocks);
 /* Replaces the live chunk @old by a reference. */
 int chunk_put_reference(struct store *s, const struct stored *old, struct chunk_reference ref,
                         uint64_t *blocks);

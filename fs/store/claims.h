@@ -7,7 +7,7 @@
  * name but no `parent`, because it is older than claims or once had names in several directories.
  * Claiming its directory sets `parent`.
  *
- * From LEVEL_FILE_CLAIMS on, a regular file that has a `parent` can store a generation number too,
+ * A regular file that has a `parent` can store a generation number too,
  * which alone then counts. When that generation ends, the file is unclaimed. It rejoins its
  * directory only with a command that delays its reads on all hosts: a synchronous change, or a
  * claim of the directory.
@@ -41,8 +41,9 @@ struct host_term {
     uint64_t ino, cookie; /* each reserved range starts just above this number */
     uint64_t numbers;     /* the size of both ranges */
     bool is_over;
-    /* From LEVEL_FOURTH on, a change takes the first number of a range only if it needs one, and
-     * the range shrinks. Below that level, change n always owns ino + n and cookie + n. */
+    /* A change takes the first number of a range only if it needs one, and the range shrinks.
+     * Otherwise (OLD_SPARSE_NUMBERS in migrate/old_rules.h), change n owns ino + n and cookie + n.
+     */
     bool is_dense;
     bool is_yielded; /* dense, and ended by its own host after all its changes were applied */
 };

@@ -18,8 +18,8 @@ struct inode_change {
 
 struct inode {
     struct fs_attr attr;
-    uint64_t parent; /* of a directory; the root is its own, and so is what O_TMPFILE made. From
-                        LEVEL_THIRD on also the one directory that has all names of a file; 0:
+    uint64_t parent; /* of a directory; the root is its own, and so is what O_TMPFILE made.
+                        Also the one directory that has all names of a file; 0:
                         there are several, or one does not know */
     uint64_t data;   /* the chunks' key; the inode number until a large file is emptied */
     uint32_t xattr_count; /* 0 saves the look-up of security.capability at each write */

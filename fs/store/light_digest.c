@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/store/digest.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
+#include "migrate/old_formats.h"
 
 static const struct chunk_position scan_end = {UINT64_MAX, UINT64_MAX};
 
@@ -28,7 +28,7 @@ void light_digest_fold(const struct meta *m, uint64_t digest[2])
 bool light_digest_can_scan(const struct store *s)
 {
     struct store_damage damage;
-    return s->membership.level >= LEVEL_FOURTEENTH && !is_complete(&s->meta) &&
+    return old_format_has(s->membership.level, PART_LIGHT_DIGEST) && !is_complete(&s->meta) &&
            !store_damage(s, &damage);
 }
 

@@ -2,7 +2,7 @@
  * (fs/store/records/chunk_stub.h). It is equal on full and light stores that have applied the same
  * slots.
  *
- * From LEVEL_FOURTEENTH on, a full store keeps the difference between its two sums in `meta.light`.
+ * A full store keeps the difference between its two sums in `meta.light`.
  * A scan adds the existing chunks in key order, and each change adjusts the difference if the scan
  * has passed its key. Functions return 0 or -errno. */
 #ifndef FS_STORE_LIGHT_DIGEST_H

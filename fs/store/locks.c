@@ -11,7 +11,7 @@
 
 enum {
     LOCKS_VERSION = 2,
-    VERSION_WITH_UNITS = 3, /* of a table in which a lock has a unit, so from LEVEL_ELEVENTH on */
+    VERSION_WITH_UNITS = 3, /* of a table in which a lock has a unit */
     KEY_SIZE = 8,              /* inode number; 0: the totals */
     HEAD_SIZE = 1 + 2 * 4,     /* version, held, waiting */
     LOCK_SIZE = 8 * 8 + 2 * 4 + LOCK_UNIT_SIZE, /* struct lock, at most */

@@ -46,7 +46,7 @@ uint64_t store_checkpointed(const struct store *s);
 uint64_t store_held_back(const struct store *s);
 /* Bytes of the environment's file. Any thread. */
 uint64_t store_file_size(const struct store *s);
-/* The file has pages of more than 4 KiB, as up to version 0.3.0 on some systems. Any thread. */
+/* The file has pages of more than 4 KiB (migrate/store/repage.h). Any thread. */
 bool store_has_large_pages(const struct store *s);
 /* The capacity (fs/store/space.h) of a store whose file may grow to @disk_bytes. Any thread. */
 uint64_t store_capacity(const struct store *s, uint64_t disk_bytes);

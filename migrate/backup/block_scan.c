@@ -2,6 +2,7 @@
 
 #include "backup/format/tree_format.h"
 #include "base/hash.h"
+#include "migrate/backup/old_blocks.h"
 
 struct block {
     struct cursor records;
@@ -16,7 +17,7 @@ static bool decode(const struct block_scan *s, size_t at, struct block *b)
     size_t size = cursor_u32(&c);
     b->checksum = cursor_u64(&c);
     b->records = cursor_of(c.at, size);
-    b->end = at + TREE_BLOCK_HEAD_SIZE + size;
+    b->end = at + OLD_BLOCK_HEAD_SIZE + size;
     return !c.failed && size > 0 && size <= TREE_BLOCK_SIZE_MAX && size <= c.left;
 }
 
@@ -28,7 +29,7 @@ static bool verify(const struct block_scan *s, size_t at, uint64_t seed, struct 
     for (struct cursor c = b->records; c.left > 0;)
         if (tree_record_skip(&c) == TREE_MALFORMED)
             return false;
-    return tree_block_checksum(b->records.at, b->records.left, seed) == b->checksum;
+    return old_block_checksum(b->records.at, b->records.left, seed) == b->checksum;
 }
 
 /* A shorter run of blocks could belong to a backup that is stored as file data. */
@@ -47,7 +48,7 @@ static bool skip_damage(struct block_scan *s, struct block *b)
     struct block bad, other;
     if (decode(s, s->offset, &bad) &&
         (verify(s, bad.end, bad.checksum, b) ||
-         verify(s, bad.end, tree_block_checksum(bad.records.at, bad.records.left, s->seed), b)))
+         verify(s, bad.end, old_block_checksum(bad.records.at, bad.records.left, s->seed), b)))
         return true;
     for (size_t at = s->offset + 1; at < s->size; at++) {
         if (!decode(s, at, &other))

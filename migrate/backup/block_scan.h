@@ -1,5 +1,5 @@
 /* migrate/backup/block_scan.h: finds the intact blocks of a damaged snapshot backup from before
- * LEVEL_EIGHTH (backup/format/tree_format.h).
+ * feature level 8 (migrate/backup/old_blocks.h).
  *
  * A block can be verified only with the checksum of the previous block. If that is lost, the next
  * block is skipped too, and nothing proves that the later ones are from the same backup. */

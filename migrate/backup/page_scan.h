@@ -1,5 +1,5 @@
 /* migrate/backup/page_scan.h: collects the intact records from the LMDB file in a damaged backup
- * from before LEVEL_EIGHTH (fs/store/maintenance/backup.h).
+ * from before feature level 8 (migrate/backup/old_whole.h).
  *
  * That file is a compacted copy, so every leaf in it is current, and the branches are not needed.
  * The checksum of a record covers its key and the number of its table, and so identifies both. */

@@ -13,14 +13,12 @@
 #include "backup/format/dump.h"
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
 #include "node/host/room.h"
 #include "base/text/advice.h"
-#include "node/transfer/export.h"
 
 #define BACKUP_IDLE_NS (60 * NS_PER_S)
 
@@ -54,42 +52,19 @@ struct backup {
 
 /* ---- threads ---- */
 
-struct checked_export {
-    struct export export;
-    struct view view;
-    const _Atomic bool *is_cancelled;
-};
-
-/* The backup gets its trailer only if this succeeds. */
-static int finish_export(void *context)
-{
-    struct checked_export *e = context;
-    int rc = export_join(&e->export);
-    int found = audit_after_export(&e->view, e->is_cancelled); /* which may explain a failure */
-    return found ? found : rc;
-}
-
 static int run(struct backup *b)
 {
-    struct checked_export e = {.is_cancelled = &b->is_cancelled};
-    struct store *store = b->all->host->store;
+    struct view view;
     struct backup_patience patience = {.idle_ns = BACKUP_IDLE_NS, .is_cancelled = &b->is_cancelled};
-    int from = -1;
-    int rc = audit_before_export(store, &b->is_cancelled, &e.view);
+    int rc = audit_before_export(b->all->host->store, &b->is_cancelled, &view);
     if (rc < 0)
         return rc;
     b->header = (struct backup_header){.level = b->header.level,
                                        .cluster_id = b->all->host->config.cluster_id,
-                                       .slot = e.view.meta.applied,
-                                       .time_ns = e.view.meta.time_ns};
-    if (b->header.level >= LEVEL_EIGHTH) {
-        rc = dump_write(&e.view, b->out, &b->header, &patience, &b->size);
-    } else if ((rc = export_begin(&e.export, store, &from)) == 0) {
-        rc = backup_write(from, b->out, &b->header, &patience, finish_export, &e, &b->size);
-        close(from); /* ends an export that still runs */
-        export_join(&e.export);
-    }
-    view_close(&e.view);
+                                       .slot = view.meta.applied,
+                                       .time_ns = view.meta.time_ns};
+    rc = dump_write(&view, b->out, &b->header, &patience, &b->size);
+    view_close(&view);
     return rc;
 }
 

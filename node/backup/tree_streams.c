@@ -12,7 +12,6 @@
 #include "backup/format/tree_framing.h"
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/tally.h"
 #include "base/text/advice.h"
@@ -216,10 +215,7 @@ static const char *command_of(bool is_diff)
 static void explain(const struct tree_stream *t, char *text, size_t room)
 {
     const char *old = t->names[TREE_OLD], *new = t->names[TREE_NEW];
-    if (t->rc == -ENOENT && store_level(t->host->store) < LEVEL_SIXTH)
-        snprintf(text, room, "snapshots need feature level %d; upgrade all hosts, then run %s",
-                 LEVEL_SIXTH, COMMAND("upgrade finish"));
-    else if (t->rc == -ENOENT)
+    if (t->rc == -ENOENT)
         snprintf(text, room, "snapshot '%s' does not exist%s; see %s", t->names[t->missing],
                  t->is_behind ? " on this host, which has no quorum" : "",
                  COMMAND("%s", t->is_behind ? "status" : "snapshot list"));

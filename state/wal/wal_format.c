@@ -30,7 +30,7 @@ int wal_format_read(const char *text, struct wal_format *f)
     snprintf(again, sizeof again, OUT_VERSION, f->level);
     if (f->level > level_known() && strncmp(text, again, strlen(again)) == 0)
         return -EPROTO;
-    if (fields != 3 || f->level < LEVEL_FIRST)
+    if (fields != 3 || f->level == 0)
         return -EBADMSG;
     wal_format_write(f, again);
     return strcmp(text, again) == 0 ? 0 : -EBADMSG;

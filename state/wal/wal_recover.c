@@ -578,7 +578,7 @@ static int create_files(struct wal *w)
     char text[WAL_FORMAT_SIZE], path_new[WAL_PATH_SIZE + 32], path[WAL_PATH_SIZE + 32];
     if (getrandom(&w->salt, sizeof w->salt, 0) != (ssize_t)sizeof w->salt)
         return -EIO;
-    struct wal_format f = {LEVEL_FIRST, w->salt, w->segment_size};
+    struct wal_format f = {LEVEL_FLOOR, w->salt, w->segment_size};
     size_t size = wal_format_write(&f, text);
     wal_path(w, "format.new", path_new);
     wal_path(w, "format", path);

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/store/maintenance/backup.h"
+#include "migrate/backup/old_blocks.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/mutate.h"
@@ -87,7 +88,7 @@ static void correct_blocks(struct buffer *b)
         if (c.failed)
             return;
         struct writer w = writer_of(b->bytes + (block - b->bytes), 8);
-        checksum = tree_block_checksum(block + 8, size, checksum);
+        checksum = old_block_checksum(block + 8, size, checksum);
         write_u64(&w, checksum);
     }
 }
@@ -118,7 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     if (backups[0][WHOLE].size == 0) {
         if (access("/dev/shm", W_OK) == 0)
-            setenv("TMPDIR", "/dev/shm", 0); /* each input creates stores */
+            setenv("TMPDIR", "/dev/shm", 0);     /* each input creates stores */
         make_backups(LEVEL_SEVENTH, backups[0]); /* the last format without frames */
         make_backups(test_level(LEVEL_EIGHTH), backups[1]);
     }

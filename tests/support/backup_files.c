@@ -7,29 +7,36 @@
 #include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/level.h"
+#include "tests/support/old_backups.h"
 
-static int succeed(void *context)
+static int write_old(struct store *s, const struct backup_header *h, int fd,
+                     const struct backup_patience *patience, uint64_t *size)
 {
-    (void)context;
-    return 0;
+    struct buffer backup = {};
+    const int pages = memfd_create("pages", 0);
+    ASSERT(store_export(s, pages) == 0);
+    const size_t body_size = (size_t)lseek(pages, 0, SEEK_END);
+    void *body = mmap(nullptr, body_size, PROT_READ, MAP_PRIVATE, pages, 0);
+    ASSERT(body != MAP_FAILED);
+    old_backup_whole(h, body, body_size, &backup);
+    munmap(body, body_size);
+    close(pages);
+    *size = backup.size;
+    int rc = backup_put(fd, patience, backup.bytes, backup.size);
+    buffer_deinit(&backup);
+    return rc;
 }
 
 int backup_file_write(struct store_fixture *f, struct backup_header h, int fd,
                       const struct backup_patience *patience, uint64_t *size)
 {
-    int rc;
+    struct view view;
     h.level = store_level(f->store);
-    if (h.level >= LEVEL_EIGHTH) {
-        struct view view;
-        ASSERT(view_open_latest(&view, f->store) == 0);
-        rc = dump_write(&view, fd, &h, patience, size);
-        view_close(&view);
-    } else {
-        const int pages = memfd_create("pages", 0);
-        ASSERT(store_export(f->store, pages) == 0 && lseek(pages, 0, SEEK_SET) == 0);
-        rc = backup_write(pages, fd, &h, patience, succeed, NULL, size);
-        close(pages);
-    }
+    if (h.level < LEVEL_EIGHTH)
+        return write_old(f->store, &h, fd, patience, size);
+    ASSERT(view_open_latest(&view, f->store) == 0);
+    int rc = dump_write(&view, fd, &h, patience, size);
+    view_close(&view);
     return rc;
 }
 

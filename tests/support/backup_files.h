@@ -1,4 +1,4 @@
-/* tests/support/backup_files.h: backups of a store fixture as the daemon writes them at the
+/* tests/support/backup_files.h: backups of a store fixture in the layout of the
  * fixture's feature level, and their salvage. */
 #ifndef SUPPORT_BACKUP_FILES_H
 #define SUPPORT_BACKUP_FILES_H
@@ -10,7 +10,7 @@
 enum { BACKUP_FILES_MAX = 3 };
 
 /* Writes a backup of the whole store to @fd. It has the header @h, but the feature level of the
- * store. Returns the result of dump_write() or backup_write(). */
+ * store. Returns the result of dump_write() or backup_put(). */
 int backup_file_write(struct store_fixture *f, struct backup_header h, int fd,
                       const struct backup_patience *patience, uint64_t *size);
 /* Returns the descriptor of a new file with such a backup. */

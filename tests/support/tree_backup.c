@@ -10,6 +10,7 @@
 #include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/rebase.h"
+#include "tests/support/old_backups.h"
 
 enum { CHAIN_MAX = 64 };
 
@@ -64,12 +65,22 @@ static void reset_writer(struct framing_writer *w, struct buffer *out)
 int tree_backup_step(struct store_fixture *f, struct tree_export *e, struct buffer *out)
 {
     static struct framing_writer w;
+    static uint64_t checksum;
     size_t size;
-    if (e->phase == EXPORT_HEADER)
+    const bool is_header = e->phase == EXPORT_HEADER;
+    if (is_header)
         reset_writer(&w, out);
     ASSERT(w.sink.context == out);
     int rc = tree_export_next(e, f->reader, &size);
-    return rc ? rc : tree_framing_write(&w, e, size);
+    if (rc || e->header.level >= LEVEL_EIGHTH)
+        return rc ? rc : tree_framing_write(&w, e, size);
+    if (is_header) {
+        checksum = tree_header_encode(&e->header, e->block);
+        return append(out, e->block, size);
+    }
+    if (size > 0)
+        old_backup_block(e->block, size, &checksum, out);
+    return 0;
 }
 
 void tree_backup_records(struct store_fixture *f, struct tree_export *e, struct buffer *records)
@@ -86,12 +97,10 @@ void tree_backup_records(struct store_fixture *f, struct tree_export *e, struct 
 static void forge_block(const struct tree_header *h, const void *records, size_t size,
                         struct buffer *out)
 {
-    uint8_t head[TREE_HEADER_SIZE + TREE_BLOCK_HEAD_SIZE];
-    uint64_t checksum = tree_header_encode(h, head);
-    struct writer w = writer_of(head + TREE_HEADER_SIZE, TREE_BLOCK_HEAD_SIZE);
-    write_u32(&w, (uint32_t)size);
-    write_u64(&w, tree_block_checksum(records, size, checksum));
-    ASSERT(append(out, head, sizeof head) == 0 && append(out, records, size) == 0);
+    uint8_t header[TREE_HEADER_SIZE];
+    uint64_t checksum = tree_header_encode(h, header);
+    ASSERT(append(out, header, sizeof header) == 0);
+    old_backup_block(records, size, &checksum, out);
 }
 
 /* tree_framing_write() would assert that the records are well-formed. */

@@ -16,8 +16,9 @@ void tree_backup_delete(struct store_fixture *f, const char *name);
 /* Returns the same exporter each time. */
 struct tree_export *tree_backup_begin(struct store_fixture *f, const struct tree_snapshot *base,
                                       const struct tree_snapshot *snapshot);
-/* Runs one read transaction of @e, and appends to @out what the daemon would write: frames from
- * LEVEL_EIGHTH on, and otherwise a block. @out is the same in all steps. Returns 0 or -errno. */
+/* Runs one read transaction of @e, and appends to @out what a daemon of its level wrote: frames
+ * from LEVEL_EIGHTH on, and otherwise a block. @out is the same in all steps. Returns 0 or -errno.
+ */
 int tree_backup_step(struct store_fixture *f, struct tree_export *e, struct buffer *out);
 /* Runs the whole export @e, and appends only its records. */
 void tree_backup_records(struct store_fixture *f, struct tree_export *e, struct buffer *records);

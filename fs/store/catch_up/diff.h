@@ -45,7 +45,7 @@ void diff_donor_close(struct diff_donor *d);
 struct diff;
 
 /* Returns false if @s can only be replaced as a whole: it is empty, light, known to be corrupt, or
- * below feature level 5. Any thread; does not block. */
+ * without local tables. Any thread; does not block. */
 bool diff_is_possible(struct store *s);
 /* @node must be a member in the donor's state. -EBUSY: an import is in progress. */
 int diff_begin(struct store *s, uint64_t node, const struct diff_edges *edges, struct diff **out);

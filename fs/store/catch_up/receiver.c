@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/catch_up/diff.h"
@@ -12,6 +11,7 @@
 #include "fs/store/catch_up/patch.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/catch_up/view.h"
+#include "migrate/old_formats.h"
 
 enum {
     /* Each description adds up to DIFF_ENTRIES_MAX items, so this limits their memory. */
@@ -52,8 +52,8 @@ struct diff {
 bool diff_is_possible(struct store *s)
 {
     struct store_damage damage;
-    return store_level(s) >= LEVEL_FIFTH && store_applied(s) > 0 && !atomic_load(&s->is_refused) &&
-           !store_damage(s, &damage) && !s->is_light;
+    return old_format_has(store_level(s), PART_LOCAL_TABLES) && store_applied(s) > 0 &&
+           !atomic_load(&s->is_refused) && !store_damage(s, &damage) && !s->is_light;
 }
 
 /* ---- questions ---- */

@@ -20,9 +20,8 @@ struct cold_pages {
     } runs[COLD_RUNS_MAX];
 };
 
-/* Turns this module off if mincore() would kill the process. The units of versions before 0.5.0
- * have such a system call filter, and the first daemon after an upgrade inherits it. Call this
- * before the store is opened. */
+/* Turns this module off if mincore() would kill the process. A daemon can inherit such a system
+ * call filter from the unit that started its holder. Call this before the store is opened. */
 void cold_pages_probe(void);
 /* Returns false if a system call filter denies mincore(). */
 bool cold_pages_is_permitted(void);

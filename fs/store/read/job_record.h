@@ -1,6 +1,6 @@
 /* fs/store/read/job_record.h: the replicated record of jobs (fs/job.h) and of the snapshots that
  * each host is using. It is one record of DB_META, and is not charged, so that it can change on a
- * full filesystem. It exists from LEVEL_TWELFTH on. */
+ * full filesystem. */
 #ifndef FS_STORE_JOB_RECORD_H
 #define FS_STORE_JOB_RECORD_H
 

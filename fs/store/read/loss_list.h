@@ -7,7 +7,7 @@
  *
  * The list is one record of DB_META. It is therefore part of the digest, of snapshots and of
  * backups, and it survives `paxfs restore` and `paxfs recover`, as the gap in the data does. It
- * exists from LEVEL_FOURTH on, and only after the first loss. */
+ * exists only after the first loss. */
 #ifndef FS_STORE_LOSS_LIST_H
 #define FS_STORE_LOSS_LIST_H
 

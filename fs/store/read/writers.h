@@ -1,7 +1,7 @@
 /* fs/store/read/writers.h: the hosts that have written a file and have not reported its close, and
  * the hosts that want close events (docs/internals/inotify.md).
  *
- * The records exist from LEVEL_CLOSE_EVENTS on. They are not charged, so that they never make a
+ * The records are not charged, so that they never make a
  * write fail. Functions return 0 or -errno. */
 #ifndef FS_STORE_WRITERS_H
 #define FS_STORE_WRITERS_H

@@ -1,4 +1,4 @@
-/* fs/store/records/chunk_reference.h: the stored form of shared chunks, from LEVEL_EIGHTH on.
+/* fs/store/records/chunk_reference.h: the stored form of shared chunks.
  *
  * Shared data can be charged once only if every host stores it once, however the host got its
  * store. The sharing is therefore expressed in replicated records. A shared chunk is an ordinary

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "base/level.h"
 #include "fs/store/records/tree.h"
+#include "migrate/old_formats.h"
 
 static const char *const names[LOCAL_COUNT] = {LOCAL_NAMES};
 
@@ -39,7 +39,7 @@ int local_open(struct store *s)
 
 int local_create(struct store *s)
 {
-    if (local_exists(s) || s->membership.level < LEVEL_FIFTH || !s->pinned)
+    if (local_exists(s) || !old_format_has(s->membership.level, PART_LOCAL_TABLES) || !s->pinned)
         return 0; /* the write buffer has no checkpoint, and no local tables */
     MDB_txn *txn;
     MDB_dbi dbis[LOCAL_COUNT];

@@ -1,6 +1,6 @@
 /* fs/store/records/local.h: the tables whose contents may differ between hosts.
  *
- * A store gets them with its first batch at LEVEL_FIFTH. They are part of every checkpoint and of
+ * A store gets them with its first batch. They are part of every checkpoint and of
  * every copy of the store's file, but not of the digest, the key checksum or the space accounting.
  * No command's outcome may depend on them.
  *

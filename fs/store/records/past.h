@@ -24,7 +24,7 @@ enum history_kind {
     HISTORY_TAG = 0x12,      /* tag -> slot */
     HISTORY_VERSION = 0x13,  /* database, key, NUL, slot -> value, 1; or 0 for absence */
     HISTORY_INDEX = 0x14,    /* slot, database, key -> the price of that version */
-    /* Counters (fs/store/records/counter.h), from LEVEL_EIGHTH on. */
+    /* Counters (fs/store/records/counter.h). */
     HISTORY_OWNER = 0x15,           /* shared chunk, inverted owner -> its references */
     HISTORY_SHARED_HELD = 0x16,     /* slot -> the price of the shared chunks charged to it */
     HISTORY_RESTORE_RESERVE = 0x17, /* 0 -> bytes */

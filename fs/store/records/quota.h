@@ -27,7 +27,7 @@ struct quota_grant {
     uint64_t granted[QUOTA_LIMITS], spent[QUOTA_LIMITS];
 };
 
-/* From LEVEL_EIGHTH on. All zero until the first FS_QUOTA_OWNER. */
+/* All zero until the first FS_QUOTA_OWNER. */
 struct quota_owner {
     bool is_exclusive;
     bool has_restarted;  /* the mount through which `node` used the quota has ended */
@@ -35,7 +35,7 @@ struct quota_owner {
     uint64_t generation; /* the slot of the last FS_QUOTA_OWNER */
 };
 
-/* The hosts whose changes are refused. From LEVEL_THIRTEENTH on. */
+/* The hosts whose changes are refused. */
 struct quota_bars {
     uint8_t count;
     uint64_t nodes[MEMBERS_MAX]; /* some may be former members */

@@ -13,7 +13,7 @@
  * reverse); -EBADMSG: a record is not what was written, and is noted as damaged. Values that are
  * got are views: of the map, or of the open batch until its next change.
  *
- * From LEVEL_FIFTH on, a value that exceeds one page is stored as a head and a body
+ * A value that exceeds one page is stored as a head and a body
  * (fs/store/records/body.h). Its term is the same in both forms. The view of such a value, and of any
  * chunk, lasts only until the thread gets another value of the same database.
  */

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/local.h"
 #include "fs/store/records/tree.h"
+#include "migrate/old_formats.h"
 
 enum {
     BUILD_RANGES = 32, /* in one step */
@@ -367,7 +367,7 @@ void sums_load(struct store *s)
 bool sums_are_kept(const struct store *s)
 {
     struct store_damage damage;
-    return !s->over && !s->is_light && s->membership.level >= LEVEL_FIFTH &&
+    return !s->over && !s->is_light && old_format_has(s->membership.level, PART_LOCAL_TABLES) &&
            !atomic_load(&s->is_refused) && (s->journal->is_valid || !store_damage(s, &damage));
 }
 

@@ -26,7 +26,7 @@ int sums_check(const struct range_source *from, uint64_t *wrong);
 
 /* Sets up the journal from the open batch, after `meta` was read. */
 void sums_load(struct store *s);
-/* Returns true if the store can have sums: it is a full store at feature level 5 or higher, and no
+/* Returns true if the store can have sums: it is a full store with local tables, and no
  * corrupt record stands in the way of rebuilding them. */
 bool sums_are_kept(const struct store *s);
 /* Returns true if the table lacks committed changes. */

@@ -1,4 +1,4 @@
-/* fs/store/sharing/chunk_clone.h: copies that share the data of their source, from LEVEL_EIGHTH on.
+/* fs/store/sharing/chunk_clone.h: copies that share the data of their source.
  *
  * The first clone of a chunk turns the source into a reference too, so data of any feature level
  * can be shared. Functions work in the batch of the store itself, never in the write buffer. */

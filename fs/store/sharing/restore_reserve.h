@@ -1,7 +1,7 @@
 /* fs/store/sharing/restore_reserve.h: the space that snapshots set aside for restoring their files.
  *
  * A restored file shares the snapshot's data, but needs an inode, a name, extended attributes and
- * references of its own. For small files these cost as much as the data. From LEVEL_EIGHTH on, an
+ * references of its own. For small files these cost as much as the data. An
  * estimate of this cost therefore counts as used while there is a snapshot.
  * fs/apply/apply_reserve.c decides which commands can spend it. Functions return 0 or -errno. */
 #ifndef FS_STORE_RESTORE_RESERVE_H
@@ -17,7 +17,7 @@ uint64_t restore_reserve_ceiling(const struct meta *m);
 
 /* Sizes the reserve after a snapshot was created. */
 int restore_reserve_renew(struct store *s);
-/* Creates the reserve for the snapshots of earlier feature levels, if there are any. */
+/* Creates the reserve for existing snapshots that have none. */
 int restore_reserve_begin(struct store *s);
 /* Frees up to @bytes of the reserve. */
 int restore_reserve_release(struct store *s, uint64_t bytes);

@@ -2,8 +2,8 @@
  *
  * An inode records at most its directory, not its name. The caller therefore first lists the inodes
  * that it wants and the names that it already knows, and each directory is then searched once for
- * all of them. Only a file that has had names in several directories, or is older than feature
- * level 3, needs a search of the whole tree; that too happens once.
+ * all of them. Only a file that has had names in several directories, or has never recorded
+ * its directory, needs a search of the whole tree; that too happens once.
  *
  * Functions return 0 or -errno. Everything happens in one read transaction. */
 #ifndef FS_TREE_PATHS_H

@@ -10,6 +10,7 @@
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
+#include "migrate/store/old_commands.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -253,7 +254,8 @@ Test(apply_snapshot, the_newest_backup_is_recorded_from_the_eighth_level_on)
 {
     named(FS_SNAPSHOT, "old", TREE_SNAPSHOT_MANUAL, 0);
     uint64_t slot = named(FS_SNAPSHOT, "new", TREE_SNAPSHOT_MANUAL, 0).offset;
-    cr_expect_eq(fs_op_level(FS_SNAPSHOT_BACKED_UP), LEVEL_EIGHTH);
+    cr_expect_eq(old_command_level(&(struct fs_command){.op = FS_SNAPSHOT_BACKED_UP}),
+                 LEVEL_EIGHTH);
     store_fixture_require(&f, LEVEL_EIGHTH);
     cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "none", TREE_SNAPSHOT_MANUAL, 0).error, ENOENT);
     cr_expect_eq(backup_slot(), 0);

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/level.h"
+#include "migrate/store/old_commands.h"
 #include "tests/support/store_ops.h"
 
 static uint8_t bytes[COMMAND_SIZE_MAX + 1];
@@ -483,13 +484,13 @@ Test(fs_command, may_end_with_groups_from_the_fourth_level_on)
 {
     static uint8_t data[WRITE_SIZE_MAX], groups[4 * (FS_GROUPS_MAX + 1)] = {7};
     struct fs_command out, c = {.op = FS_WRITE, .data = data, .data_size = sizeof data};
-    cr_expect_eq(fs_command_level(&c), 0);
+    cr_expect_eq(old_command_level(&c), 0);
     c.groups = groups;
     c.group_count = FS_GROUPS_MAX;
     size_t size = fs_command_encode(&c, bytes, AHEAD_DATA_MAX - 12); /* as in an FS_AHEAD */
     cr_assert_eq(fs_command_decode(bytes, size, &out), 0);
     cr_expect(out.group_count == FS_GROUPS_MAX && out.groups[0] == 7);
-    cr_expect_eq(fs_command_level(&out), LEVEL_FOURTH);
+    cr_expect_eq(old_command_level(&out), LEVEL_FOURTH);
     cr_expect_eq(fs_command_decode(bytes, size - 4, &out), -EBADMSG);
     c.group_count++;
     size = fs_command_encode(&c, bytes, sizeof bytes);
@@ -524,7 +525,7 @@ Test(fs_command, that_is_late_has_a_service_and_a_generation_and_cannot_be_made_
     cr_assert_eq(fs_command_decode(bytes, size, &out), 0);
     cr_expect(out.late.generation == 3 && out.late.number == 4 && out.late.slot == 77);
     cr_expect(out.has_service && out.service == 5);
-    cr_expect_eq(fs_command_level(&out), LEVEL_LATE_CHANGES);
+    cr_expect_eq(old_command_level(&out), LEVEL_LATE_CHANGES);
     cr_expect_eq(fs_ahead_decode(bytes, size, &out), -EBADMSG);
     bytes[GENERATION_OFFSET] = 0;
     cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
@@ -555,9 +556,9 @@ Test(fs_command, a_sync_request_is_a_trailing_field_of_the_fifth_level)
     c.flags = FS_ASKS_SYNC;
     size_t size = fs_command_encode(&c, bytes, sizeof bytes);
     cr_assert_eq(fs_command_decode(bytes, size, &out), 0);
-    cr_expect(fs_command_asks_sync(&out) && fs_command_level(&out) == LEVEL_FIFTH);
+    cr_expect(fs_command_asks_sync(&out) && old_command_level(&out) == LEVEL_FIFTH);
     cr_assert_eq(fs_command_decode(bytes, plain, &out), 0);
-    cr_expect(!fs_command_asks_sync(&out) && fs_command_level(&out) == 0);
+    cr_expect(!fs_command_asks_sync(&out) && old_command_level(&out) == 0);
     bytes[plain] = 0;
     cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
 }

@@ -38,16 +38,18 @@ static bool is_allowed(const char *symbol)
     return false;
 }
 
-/* build/bin/unit_purity -> build/consensus/libconsensus.a */
+/* The core, and the tables of migrate/ that it uses, in the build folder of this program. */
 static FILE *open_symbols(const char *options)
 {
-    char path[PATH_MAX], command[2 * PATH_MAX];
+    char path[PATH_MAX], command[3 * PATH_MAX];
     ssize_t size = readlink("/proc/self/exe", path, sizeof path - 1);
     cr_assert_gt(size, 0);
     path[size] = '\0';
     for (int up = 0; up < 2; up++)
         *strrchr(path, '/') = '\0';
-    snprintf(command, sizeof command, "nm -P %s '%s/consensus/libconsensus.a'", options, path);
+    snprintf(command, sizeof command,
+             "nm -P %s '%s/consensus/libconsensus.a' '%s/migrate/libmigrate.a'", options, path,
+             path);
     FILE *f = popen(command, "r");
     cr_assert_not_null(f);
     return f;

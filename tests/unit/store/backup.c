@@ -13,12 +13,15 @@
 #include "backup/read/whole_backup.h"
 #include "base/limits.h"
 #include "fs/store/maintenance/backup.h"
+#include "migrate/backup/old_whole.h"
 #include "tests/support/backup_files.h"
+#include "tests/support/old_backups.h"
 #include "tests/support/store_ops.h"
 
 /* ---- fixtures ---- */
 
-static const struct backup_header header = {.cluster_id = 0xABCD, .slot = 41, .time_ns = 7};
+static const struct backup_header header = {
+    .level = LEVEL_FIRST, .cluster_id = 0xABCD, .slot = 41, .time_ns = 7};
 static const _Atomic bool never = false;
 static char error[256];
 
@@ -48,11 +51,6 @@ static uint8_t *body_of(size_t size)
     return bytes;
 }
 
-static int whole(void *context)
-{
-    return *(int *)context;
-}
-
 static bool has_frames(void)
 {
     return test_level(LEVEL_FIRST) >= LEVEL_EIGHTH;
@@ -70,17 +68,14 @@ static uint64_t init_store(struct store_fixture *f, size_t size)
     return ino;
 }
 
-/* A file that holds the backup of @body, in the layout before LEVEL_EIGHTH.
- * @rc is what who exported it says in the end. */
-static int write_backup(const uint8_t *body, size_t size, int rc, int *result)
+/* A file that holds the backup of @body, in the layout before LEVEL_EIGHTH. */
+static int old_backup(const uint8_t *body, size_t size)
 {
-    int in = file_of(body, size), out = file_of("", 0);
-    struct backup_patience p = patience();
-    uint64_t written;
-    *result = backup_write(in, out, &header, &p, whole, &rc, &written);
-    cr_expect_eq((off_t)written, lseek(out, 0, SEEK_END));
-    close(in);
-    return out;
+    struct buffer backup = {};
+    old_backup_whole(&header, body, size, &backup);
+    const int fd = file_of(backup.bytes, backup.size);
+    buffer_deinit(&backup);
+    return fd;
 }
 
 /* The old layout can hold any bytes, which keeps it smaller than the pages of a store. */
@@ -94,8 +89,7 @@ static int good_backup(size_t size)
         return fd;
     }
     uint8_t *body = body_of(size);
-    int rc, fd = write_backup(body, size, 0, &rc);
-    cr_assert_eq(rc, 0);
+    int fd = old_backup(body, size);
     free(body);
     return fd;
 }
@@ -136,13 +130,14 @@ static void expect_header(const struct backup_header *h)
 static void expect_same_body(size_t size)
 {
     uint8_t *body = body_of(size);
-    int rc, fd = write_backup(body, size, 0, &rc);
-    cr_assert_eq(rc, 0);
+    int fd = old_backup(body, size);
     struct taken t = {.bytes = malloc(size + 1)};
     struct backup_header h;
+    uint8_t start[BACKUP_HEADER_SIZE];
     cr_assert_eq(check(fd), 0, "%s", error);
-    rc = backup_read_rest(fd, NULL, 0, &h, take, &t, error, sizeof error);
-    cr_assert_eq(rc, 0, "%s", error);
+    cr_assert(lseek(fd, 0, SEEK_SET) == 0 && read(fd, start, sizeof start) == sizeof start);
+    cr_assert_null(backup_header_decode(start, &h));
+    cr_assert_eq(old_whole_read(fd, start, take, &t, error, sizeof error), 0, "%s", error);
     cr_expect_eq(t.size, size);
     cr_expect_eq(memcmp(t.bytes, body, size), 0);
     expect_header(&h);
@@ -252,6 +247,7 @@ static int failed_dump(void)
     uint8_t *body = body_of(5000);
     uint64_t written;
     (void)init_store(&f, 5000);
+    store_fixture_require(&f, LEVEL_FLOOR);
     store_fixture_flip(&f, body + 2000, 16, 0);
     cr_expect_eq(backup_file_write(&f, header, fd, &p, &written), -EBADMSG);
     cr_expect_eq((off_t)written, lseek(fd, 0, SEEK_END));
@@ -260,18 +256,9 @@ static int failed_dump(void)
     return fd;
 }
 
-static int failed_export(void)
-{
-    uint8_t *body = body_of(5000);
-    int rc, fd = write_backup(body, 5000, -EIO, &rc);
-    cr_expect_eq(rc, -EIO);
-    free(body);
-    return fd;
-}
-
 Test(backup, one_whose_export_failed_is_none)
 {
-    int fd = has_frames() ? failed_dump() : failed_export();
+    int fd = failed_dump();
     expect_refused(fd, "truncated");
     close(fd);
 }

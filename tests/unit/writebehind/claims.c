@@ -463,8 +463,7 @@ Test(claims, are_visible_to_readers_of_a_snapshot)
 Test(claims, belong_to_the_current_generation_of_their_host)
 {
     cr_expect_eq(op_claim(&f, ROOT).error, EINVAL);
-    cr_expect_eq(op_claim(&f, file).error,
-                 store_level(f.store) < LEVEL_FILE_CLAIMS ? ENOTDIR : EALREADY);
+    cr_expect_eq(op_claim(&f, file).error, EALREADY);
     struct fs_command first_claim = {.op = FS_CLAIM, .ino = free_dir};
     cr_expect_eq(store_fixture_apply(&f, &first_claim).error, ESTALE,
                  "the previous generation has not ended");
@@ -592,7 +591,6 @@ static void setup_file(void)
 {
     setup_at(LEVEL_FILE_CLAIMS - 1);
     cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
-    cr_assert_eq(op_claim(&f, file).error, ENOTDIR);
     store_fixture_raise(&f, test_level(LEVEL_FILE_CLAIMS));
     cr_assert_eq(op_claim(&f, file).error, 0);
 }
