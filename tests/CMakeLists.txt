@@ -158,6 +158,15 @@ target_link_libraries(fuzz_docker_fuzz PRIVATE docker)
 paxfs_tests(threads)
 target_link_libraries(fuzz_csi_fuzz PRIVATE csi)
 
+# A migration applies commands and reads formats below the floor. The suite `oldest-levels` repeats their tests there.
+file(GLOB oldest CONFIGURE_DEPENDS unit/apply/*.c unit/store/*.c)
+list(TRANSFORM oldest REPLACE "^.*/(.+)\\.c$" "unit_\\1")
+list(REMOVE_ITEM oldest unit_rights) # it tests the mount
+set_property(TEST ${oldest} unit_claims unit_restore unit_stripped unit_stub_transfer unit_stubs model_fs_ahead
+  model_fs_apply model_locks_ahead model_quotas model_salvage model_tree_delta model_tree_snapshots crash_node_crash
+  crash_store_crash fuzz_diff_fuzz fuzz_salvage_fuzz fuzz_snapshot_fuzz fuzz_stubs_fuzz fuzz_tree_backup_fuzz
+  APPEND PROPERTY LABELS oldest-levels)
+
 # The consensus core with small tables, which keep each explored state small.
 add_custom_target(tests_exhaust)
 file(GLOB explorers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/exhaust/*.c)
