@@ -60,6 +60,7 @@ enum when {
     UNLESS_PAUSED,
     WITH_CORE,    /* the core exists and is not paused */
     WITH_ADDRESS, /* likewise, and the host listens */
+    WITH_FLOOR,   /* like WITH_CORE, but not during a migration: it submits today's commands */
 };
 
 struct tick {
@@ -82,6 +83,8 @@ static bool is_time(const struct host *h, enum when when)
     case WITH_ADDRESS:
         return h->driver && h->stop_phase != STOP_CLOSING && !room_is_paused(h) &&
                !h->address_error;
+    case WITH_FLOOR:
+        return is_time(h, WITH_CORE) && !host_is_migrating(h);
     }
     return false;
 }
@@ -99,7 +102,7 @@ static void tick_core(void *host)
     struct event tick = {.kind = EVENT_TICK,
                          .user_reads = atomic_exchange(&h->reads.user_reads, 0),
                          .distant_reads = h->reads.distant_reads,
-                         .may_shorten_lease = h->membership.level >= LEVEL_THIRTEENTH};
+                         .may_shorten_lease = true};
     driver_step(h->driver, &tick);
 }
 
@@ -115,7 +118,8 @@ static void tick_levels(void *node)
 {
     struct node *n = node;
     levels_tick(&n->levels);
-    recalls_want_level(&n->recalls, levels_ready(&n->levels));
+    recalls_want_level(&n->recalls,
+                       migration_tick(&n->migration) ? LEVEL_FLOOR : levels_ready(&n->levels));
 }
 
 static void tick_ahead(void *host)
@@ -140,7 +144,7 @@ static void tick_frontend(void *node)
         return;
     if (h->mount.frontend)
         frontend_tick(h->mount.frontend, clock_now_ns());
-    n->inode_reports.may_overlap = h->membership.level >= LEVEL_FILE_CLAIMS;
+    n->inode_reports.may_overlap = true;
     if (h->driver && h->stop_phase == STOP_NOT && !h->room.is_short)
         inode_reports_tick(&n->inode_reports);
 }
@@ -206,7 +210,7 @@ static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
         {operator_tick, PART(host), ALWAYS},
-        {founding_tick, PART(founding), ALWAYS},
+        {waiting_room_tick, PART(waiting_room), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_ADDRESS},
         {light_tick, PART(light), TILL_CLOSING},
@@ -230,12 +234,12 @@ static void on_tick(uv_timer_t *handle)
         {losses_tick, PART(losses), TILL_CLOSING},
         {backups_tick, PART(backups), TILL_CLOSING},
         {tree_streams_tick, PART(tree_streams), TILL_CLOSING},
-        {job_service_pin, PART(jobs), WITH_CORE},
+        {job_service_pin, PART(jobs), WITH_FLOOR},
         {trace_tick, PART(traces), TILL_CLOSING},
         {reports_tick, PART(reports), TILL_CLOSING},
         {examining_tick, PART(examinations), ALWAYS},
         {tick_frontend, PART(host), ALWAYS},
-        {owner_service_tick, PART(quota_owners), WITH_CORE},
+        {owner_service_tick, PART(quota_owners), WITH_FLOOR},
         {notifier_tick, PART(notifier), TILL_CLOSING},
         {restart_tick, PART(restart), ALWAYS},
         {stop_tick, PART(host), ALWAYS},
@@ -276,11 +280,11 @@ static void on_status_tick(uv_timer_t *handle)
         {snapshots_ask_guest, PART(snapshots), WITH_CORE},
         {expiry_tick, PART(expiry), WITH_CORE},
         {root_owner_tick, PART(root_owner), UNLESS_PAUSED},
-        {quota_service_tick, PART(quotas), WITH_CORE},
-        {owner_service_renew, PART(quota_owners), WITH_CORE},
+        {quota_service_tick, PART(quotas), WITH_FLOOR},
+        {owner_service_renew, PART(quota_owners), WITH_FLOOR},
         {capacity_tick, PART(capacity), WITH_CORE},
-        {job_service_check, PART(jobs), WITH_CORE},
-        {tree_snapshot_schedule_tick, PART(tree_snapshot_schedule), WITH_CORE},
+        {job_service_check, PART(jobs), WITH_FLOOR},
+        {tree_snapshot_schedule_tick, PART(tree_snapshot_schedule), WITH_FLOOR},
         {mounts_tick, PART(host), WITH_CORE},
         {recent_tick, PART(recent), TILL_CLOSING},
         {health_monitor_tick, PART(sources), TILL_CLOSING},
@@ -513,72 +517,70 @@ struct method {
     const char *light_refusal; /* if it needs file data: the prefix of a light member's error */
     const char *command;       /* begins the errors of node/host/operator.h */
     uint32_t level;            /* not 0: it needs a running host, and at least this feature level */
-    bool needs_level;          /* `handle` examines the feature level itself */
     bool runs_on_arbiter;
+    bool runs_in_migration; /* implied by the former; other methods wait for the migration */
 };
 
 static const struct method methods[] = {
     {"adopt", .handle_fd = on_adopt, .runs_on_arbiter = true},
-    {"ahead", .handle = permit_on_request, PART(permit), .command = "ahead", .level = LEVEL_FIRST},
+    {"ahead", .handle = permit_on_request, PART(permit), .command = "ahead", .level = LEVEL_FLOOR},
     {"ahead_acknowledge", .handle = losses_on_acknowledge, PART(losses),
      .command = "ahead acknowledge"},
     {"backup", .handle_fd = on_backup, .light_refusal = "backup"},
-    {"busiest", .handle = busiest_on_request, PART(host)},
-    {"catch_up", .handle = catch_up_on_request, PART(catch_ups)},
-    {"compact", .handle = compactions_on_request, PART(compactions)},
-    {"denials", .handle_fd = on_denials},
+    {"busiest", .handle = busiest_on_request, PART(host), .runs_in_migration = true},
+    {"catch_up", .handle = catch_up_on_request, PART(catch_ups), .runs_in_migration = true},
+    {"compact", .handle = compactions_on_request, PART(compactions), .runs_in_migration = true},
+    {"denials", .handle_fd = on_denials, .runs_in_migration = true},
     {"examine", .handle = examining_on_request, PART(examinations), .runs_on_arbiter = true},
-    {"fence", .handle = fence_on_change, PART(host), .needs_level = true},
-    {"fence_list", .handle = fence_on_list, PART(host), .command = "fence", .level = LEVEL_SEVENTH},
+    {"fence", .handle = fence_on_change, PART(host)},
+    {"fence_list", .handle = fence_on_list, PART(host), .command = "fence", .level = LEVEL_FLOOR},
     {"incidents_acknowledge", .handle = incidents_on_acknowledge, PART(host.incidents),
      .runs_on_arbiter = true},
     {"keys_rotate", .handle = keys_on_rotate, PART(keys), .command = "keys rotate",
-     .level = LEVEL_FIRST},
+     .level = LEVEL_FLOOR},
     {"listen", .handle = own_address_on_request, PART(host), .runs_on_arbiter = true},
     {"lock_break", .handle = locks_on_break, PART(host), .command = "locks"},
-    {"lock_timeout", .handle = fence_on_lock_timeout, PART(host), .command = "config: lock-timeout",
-     .needs_level = true},
+    {"lock_timeout", .handle = fence_on_lock_timeout, PART(host),
+     .command = "config: lock-timeout"},
     {"locks", .handle = locks_on_request, PART(host)},
     {"locks_below", .handle = locks_below_on_request, PART(host)},
     {"member_add", .handle = changes_on_add, PART(changes), .command = "member add"},
-    /* An older daemon refuses this name, but would ignore the parameter "light". */
-    {"member_add_light", .handle = changes_on_add, PART(changes), .command = "member add",
-     .needs_level = true},
+    /* The command of the last release sends this name for a light member. */
+    {"member_add_light", .handle = changes_on_add, PART(changes), .command = "member add"},
     {"member_promote", .handle = changes_on_promote, PART(changes), .command = "member promote"},
-    {"member_remove", .handle = changes_on_remove, PART(changes), .command = "member remove"},
+    {"member_remove", .handle = changes_on_remove, PART(changes), .command = "member remove",
+     .runs_in_migration = true},
     {"member_replace", .handle = changes_on_replace, PART(changes), .command = "member replace"},
     {"member_set_addr", .handle = changes_on_set_address, PART(changes),
-     .command = "member set-addr"},
-    {"mount", .handle_fd = mounts_on_request},
-    {"notify", .handle = notifier_on_request, PART(notifier), .needs_level = true},
+     .command = "member set-addr", .runs_in_migration = true},
+    {"mount", .handle_fd = mounts_on_request, .runs_in_migration = true},
+    {"notify", .handle = notifier_on_request, PART(notifier)},
     {"port_test", .handle = own_address_on_test, PART(host), .runs_on_arbiter = true},
-    {"ps", .handle = waits_on_request, PART(host)},
+    {"ps", .handle = waits_on_request, PART(host), .runs_in_migration = true},
     {"quota_list", .handle = quota_service_on_list, PART(quotas), .command = "quota",
-     .level = LEVEL_SIXTH},
+     .level = LEVEL_FLOOR},
     {"quota_owner", .handle = owner_service_on_request, PART(quota_owners),
-     .command = "exclusive use", .level = LEVEL_FIRST},
+     .command = "exclusive use", .level = LEVEL_FLOOR},
     {"quota_remove", .handle = quota_service_on_remove, PART(quotas), .command = "quota",
-     .level = LEVEL_SIXTH},
+     .level = LEVEL_FLOOR},
     {"quota_set", .handle = quota_service_on_set, PART(quotas), .command = "quota",
-     .level = LEVEL_SIXTH},
+     .level = LEVEL_FLOOR},
     {"report", .handle = reports_on_request, PART(reports), .runs_on_arbiter = true},
     {"restart", .handle = restart_on_request, PART(restart), .runs_on_arbiter = true},
-    {"restore_room", .handle = restore_room_on_request, PART(host), .needs_level = true},
+    {"restore_room", .handle = restore_room_on_request, PART(host)},
     {"setting", .handle = settings_on_request, PART(host), .runs_on_arbiter = true},
     {"snapshot_backup", .handle_fd = on_snapshot_backup, .light_refusal = "backup"},
-    {"snapshot_change", .handle = tree_snapshot_on_change, PART(tree_snapshot_requests),
-     .needs_level = true},
+    {"snapshot_change", .handle = tree_snapshot_on_change, PART(tree_snapshot_requests)},
     {"snapshot_diff", .handle_fd = on_snapshot_diff, .light_refusal = "snapshot diff"},
-    {"snapshot_list", .handle = tree_snapshot_on_list, PART(tree_snapshot_requests),
-     .needs_level = true},
+    {"snapshot_list", .handle = tree_snapshot_on_list, PART(tree_snapshot_requests)},
     {"snapshot_listing", .handle_fd = on_snapshot_listing,
      .light_refusal = "cannot restore in place"},
     {"stale_access", .handle = stale_access_on_request, PART(host),
-     .command = "config: stale-access", .level = LEVEL_TWELFTH},
+     .command = "config: stale-access", .level = LEVEL_FLOOR},
     {"stats", .handle = stats_on_request, PART(sources), .runs_on_arbiter = true},
     {"status", .handle = status_on_request, PART(sources), .runs_on_arbiter = true},
     {"stop", .handle = on_stop, PART(host), .runs_on_arbiter = true},
-    {"trace", .handle = trace_on_request, PART(traces)},
+    {"trace", .handle = trace_on_request, PART(traces), .runs_in_migration = true},
     {"transfer", .handle = handover_on_request, PART(handover), .runs_on_arbiter = true},
     {"upgrade_finish", .handle = levels_on_finish, PART(levels), .command = "upgrade finish"},
     {"verify", .handle = digests_on_verify, PART(digests)},
@@ -630,10 +632,10 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     if (refusal)
         admin_reply_failure(r, m || n->host.config.is_arbiter ? ADMIN_REFUSED : ADMIN_UNKNOWN,
                             refusal);
+    else if (host_is_migrating(&n->host) && !m->runs_in_migration && !m->runs_on_arbiter)
+        waiting_room_add_request(&n->waiting_room, r, m->name, params, m->handle_fd ? fd : -1);
     else if (m->handle_fd)
         m->handle_fd(n, r, params, fd);
-    else if (m->level || m->needs_level)
-        founding_dispatch(&n->founding, m->handle, part_of(n, m->part), m->level, r, params);
-    else
+    else if (!m->level || !operator_refuses(&n->host, r, m->level))
         m->handle(part_of(n, m->part), r, params);
 }

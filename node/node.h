@@ -25,11 +25,11 @@
 #include "node/members/copies.h"
 #include "node/locks/absence.h"
 #include "node/locks/expiry.h"
-#include "node/members/founding.h"
 #include "node/members/handover.h"
 #include "node/members/keys.h"
 #include "node/members/levels.h"
 #include "node/members/lookups.h"
+#include "node/members/migration.h"
 #include "node/members/promotion.h"
 #include "node/members/root_owner.h"
 #include "node/inotify/notifier.h"
@@ -64,6 +64,7 @@
 #include "node/writebehind/returned.h"
 #include "node/space/pending_space.h"
 #include "node/integrity/repair.h"
+#include "node/waiting_room.h"
 #include "node/watch/watchers.h"
 
 #define TICK_MS   10
@@ -106,7 +107,8 @@ struct node {
     struct copies copies;
     struct absence absence;
     struct expiry expiry;
-    struct founding founding;
+    struct migration migration;
+    struct waiting_room waiting_room;
     struct handover handover;
     struct keys keys;
     struct levels levels;

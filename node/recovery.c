@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "base/assert.h"
@@ -10,6 +11,7 @@
 #include "base/log.h"
 #include "base/text/advice.h"
 #include "fs/store/lmdb/fault.h"
+#include "migrate/old_directory.h"
 #include "node/takeover.h"
 #include "node/host/room.h"
 #include "node/members/arbiter.h"
@@ -262,11 +264,13 @@ static int open_store(struct node *n, char *error, size_t error_size)
     return rc;
 }
 
-/* The store or the log may be new to this directory. */
+/* The store or the log may be new to this directory. The floor keeps earlier programs out, on which
+ * a migration relies (node/members/migration.h). */
 static int note_level(struct host *h)
 {
-    uint32_t level = levels_now(h) > h->config.level ? levels_now(h) : h->config.level;
-    return config_set_level(h->state_dir, &h->config, level);
+    uint32_t level = MAX(MAX(h->membership.level, h->config.level), LEVEL_FLOOR);
+    int rc = old_directory_convert(h->state_dir, h->config.level);
+    return rc < 0 ? rc : config_set_level(h->state_dir, &h->config, level);
 }
 
 static int begin_incarnation(struct node *n, const struct wal *wal)

@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/store/maintenance/placeholder.h"
@@ -43,24 +42,20 @@ static void on_snapshot(void *context, uint32_t from)
     snapshots_on_wanted(&((struct node *)context)->snapshots, from);
 }
 
-static bool is_reported(void *context, const struct command *command)
+static bool is_reported(void *, const struct command *command)
 {
-    const struct host *h = context;
-    return h->membership.level >= LEVEL_FOURTH && sync_delay_applies(command);
+    return sync_delay_applies(command);
 }
 
 /* No call waits for the decision of a write-behind command. */
-static bool is_delegated(void *context, const struct command *command)
+static bool is_delegated(void *, const struct command *command)
 {
-    const struct host *h = context;
-    return h->membership.level >= LEVEL_NINTH && !sync_delay_applies(command);
+    return !sync_delay_applies(command);
 }
 
-/* The state directory names a level before the cluster can reach it. */
 static bool may_have_reported(const struct node *n)
 {
-    return n->host.config.level >= LEVEL_FOURTH && !n->recovered.fresh &&
-           !n->host.config.is_arbiter;
+    return !n->recovered.fresh && !n->host.config.is_arbiter;
 }
 
 static void on_recovered(void *context, int error, const struct fs_outcome *outcome)
@@ -187,7 +182,7 @@ void node_init(struct node *n)
 
     n->admissions.host = n->catch_ups.host = n->changes.host = n->comeback.host = h;
     n->expiry.host = n->handover.host = n->keys.host = n->levels.host = n->lookups.host = h;
-    n->promotion.host = n->copies.host = h;
+    n->promotion.host = n->copies.host = n->migration.host = h;
     n->restart.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
     n->pending_space.reports = &n->inode_reports;
@@ -212,7 +207,7 @@ void node_init(struct node *n)
                                       .on_replaced = notify_thread_on_install,
                                       .on_whole = on_whole,
                                       .on_installed = on_installed};
-    founding_init(&n->founding, &n->levels);
+    waiting_room_init(&n->waiting_room, h, dispatch_request, n);
     repair_init(&n->repair, h);
     chunk_server_init(&n->chunk_server, h);
     n->quarantine =
@@ -400,6 +395,7 @@ int node_open(struct node *n, char *error, size_t error_size)
     if (rc < 0)
         return rc;
     dispatch_open(n);
+    waiting_room_tick(&n->waiting_room);
     takeover_resume(n);
     n->sources.http = http_open(h, route_find, &n->sources);
     if (!h->config.is_arbiter &&

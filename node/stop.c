@@ -70,10 +70,10 @@ static void finish(struct node *n)
     snapshots_stop(&n->snapshots); /* completes an install that has begun */
     store_thread_stop(h->store_thread);
     clients_fail(&h->clients, -EIO);
+    waiting_room_stop(&n->waiting_room);
     writebehind_close(h->writebehind);
     host_drain_submitted(h);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);
-    founding_tick(&n->founding);
     operator_tick(h);
     changes_stop(&n->changes);
     admission_stop(&n->admissions);

@@ -103,8 +103,11 @@ void threads_submit(void *context, struct request *r)
 
 static void backend_submit(void *context, struct request *r)
 {
+    struct node *n = context;
+    if (waiting_room_takes_change(&n->waiting_room, r))
+        return;
     worker.defers_wake = worker.is_serving && r->size <= STAND_IN_BYTES;
-    writebehind_submit(((struct node *)context)->host.writebehind, r);
+    writebehind_submit(n->host.writebehind, r);
     worker.defers_wake = false;
 }
 
@@ -131,20 +134,20 @@ static void backend_cancel(void *context, struct request *r)
         writebehind_cancel(h->writebehind, r);
     else
         reads_cancel(&h->reads, r);
+    waiting_room_cancel(&n->waiting_room, r);
     if (n->light.fetches) /* last, so that a resumed change finds itself cancelled */
         fetches_cancel(n->light.fetches, r);
 }
 
-/* The first commands of a new cluster are not applied yet. */
-static bool is_being_founded(struct node *n)
+static bool may_serve_reads(struct node *n)
 {
-    return atomic_load(&n->root_owner.is_due) || atomic_load(&n->founding.is_due);
+    return atomic_load(&n->waiting_room.is_open) && !atomic_load(&n->root_owner.is_due);
 }
 
 static bool backend_read_may_begin(void *context)
 {
     struct node *n = context;
-    return !is_being_founded(n) && reads_may_begin(&n->host.reads);
+    return may_serve_reads(n) && reads_may_begin(&n->host.reads);
 }
 
 static void backend_count_read(void *context)
@@ -609,7 +612,7 @@ static void drain_log_answers(struct node *n)
 
 static void drain_reads(struct node *n)
 {
-    bool must_wait = is_being_founded(n) || clock_pause_is_doubted(clock_now_ns());
+    bool must_wait = !may_serve_reads(n) || clock_pause_is_doubted(clock_now_ns());
     uint64_t number = must_wait ? 0 : reads_gather(&n->host.reads);
     if (number)
         absence_request_index(&n->absence, number);

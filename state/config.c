@@ -71,6 +71,18 @@ static int parse_flag(const struct config_lines *l, bool *flag)
     return 0;
 }
 
+static int parse_founding_level(const struct config_lines *l, struct config *c)
+{
+    char *end;
+    unsigned long level = strtoul(l->value, &end, 10);
+    if (c->founding_level != 0)
+        return config_damaged(l, "duplicate key");
+    if (*end != '\0' || level == 0 || level > c->level)
+        return config_damaged(l, "founding_level is not a number between 1 and the version");
+    c->founding_level = (uint32_t)level;
+    return 0;
+}
+
 /* NAME=ID of a member named before. */
 static int parse_pin(const struct config_lines *l, struct config *c)
 {
@@ -112,6 +124,8 @@ static int parse_line(const struct config_lines *l, struct config *c)
         return parse_flag(l, &c->is_arbiter);
     if (strcmp(l->key, "light") == 0)
         return parse_flag(l, &c->is_light);
+    if (strcmp(l->key, "founding_level") == 0)
+        return parse_founding_level(l, c);
     if (strcmp(l->key, "pin") == 0)
         return parse_pin(l, c);
     if (strcmp(l->key, "member") != 0)
@@ -277,9 +291,12 @@ int config_write(const char *dir, const struct config *c,
     size_t size = (size_t)snprintf(
         text, sizeof text,
         "version=%u\ncluster_id=%016" PRIx64 "\nnode_id=%016" PRIx64 "\nname=%s\nlisten=%s\n%s%s%s",
-        c->level ? c->level : LEVEL_FIRST, c->cluster_id, c->node_id, c->name, c->listen,
+        c->level ? c->level : LEVEL_FLOOR, c->cluster_id, c->node_id, c->name, c->listen,
         c->has_joined ? "joined=1\n" : "", c->has_taken_part ? "took_part=1\n" : "",
         c->is_arbiter ? "arbiter=1\n" : c->is_light ? "light=1\n" : "");
+    if (c->founding_level)
+        size += (size_t)snprintf(text + size, sizeof text - size, "founding_level=%u\n",
+                                 c->founding_level);
     for (uint32_t i = 0; i < c->member_count; i++)
         size += (size_t)snprintf(text + size, sizeof text - size, "member=%s=%s\n",
                                  c->members[i].name, c->members[i].address);
@@ -355,6 +372,10 @@ void config_begin_membership(const struct config *c, struct membership *m)
         memcpy(members[i].address, c->members[i].address, sizeof members[i].address);
     }
     membership_begin(m, members, c->member_count);
+    if (c->founding_level) {
+        m->level = c->founding_level;
+        m->stale_access = STALE_ACCESS_ROOT;
+    }
 }
 
 bool config_is_formed(const struct config *c)

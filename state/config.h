@@ -1,7 +1,7 @@
 /* state/config.h: the state directory: what `paxfs init` writes and `paxfsd` reads.
  *
  *   config      key=value lines: version (the level that a program must know, base/level.h),
- *               cluster_id, node_id, name, listen (where this host is reached), joined=1 (it
+ *               founding_level, cluster_id, node_id, name, listen (where this host is reached), joined=1 (it
  *               joined, rather than began, the cluster, or was restored or recovered: its members
  *               are the store's), took_part=1 (it may have promised something: without its log it
  *               is nobody any more, see node/members/comeback.h); for each member known at first
@@ -9,7 +9,7 @@
  *               pin=NAME=ID, their node ids
  *   keys        the cluster's (state/keyfile.h)
  *   local-address  where a host behind address translation listens; `listen` is then only the
- *               address that the others dial. A file of its own, for the same reason as `reads`
+ *               address that the others dial
  *   names       members that a person called by a host name (state/names.h)
  *   durable     what was chosen for a new cluster (state/choice.h)
  *   members     who belonged to the cluster when this host last heard (state/known.h)
@@ -21,8 +21,7 @@
  *   lock        flock()ed by the daemon, so that a second one refuses
  *   holder.lock locked by the daemon's supervisor (mount-helper/holder/holder_lock.h)
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
- *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
- *               refuse a key in `config` that they do not know
+ *   reads       "majority", where `paxfsd --reads` chose that
  *   cache-size  the setting of a light member (state/cache_size.h)
  *   notify, notify.*  the setting and progress of `paxfs notify` (node/inotify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
@@ -70,8 +69,9 @@ struct config_member {
 };
 
 struct config {
-    uint32_t
-        level; /* that a program must know to open the directory (base/level.h); 0: the first */
+    uint32_t level; /* that a program must know to open the directory (base/level.h) */
+    /* Of the state before slot 1. 0: this host has joined, or an earlier release ran `init`. */
+    uint32_t founding_level;
     uint64_t cluster_id;
     uint64_t node_id;
     char name[MEMBER_NAME_MAX + 1];
@@ -177,7 +177,7 @@ int config_pin_members(const char *dir, const struct config *c);
 /* The members of the cluster that @c began, as its state has them before slot 1. */
 void config_begin_membership(const struct config *c, struct membership *m);
 /* Returns a hash of the founders' names and addresses, by which they find each other. It is the
- * cluster ID until all have met, and stays so if one of them does not support LEVEL_TENTH. */
+ * cluster ID until all have met. The oldest clusters have kept it. */
 uint64_t config_cluster_id(const struct config *c);
 /* Returns the cluster ID of founders that have met: it also depends on their random @node_ids, in
  * the order of c->members. NULL: the pinned IDs. */

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -106,6 +107,7 @@ int config_init(const char *dir, struct config *c, char *error, size_t error_siz
 {
     struct config_complaint to = {error, error_size};
     ASSERT(c->self < c->member_count);
+    c->level = c->founding_level = level_known();
     int rc = make_directory(dir);
     bool replaces = rc == -EEXIST && is_unfinished_join(dir);
     if (rc == 0 && (rc = check_disk(dir, &to)) < 0)
@@ -214,11 +216,8 @@ void config_note_members(struct config *c, const struct peer_joined *joined)
     c->member_count = 0;
     c->keys = joined->keys;
     c->is_arbiter = joined->is_arbiter;
-    if (c->is_arbiter && c->level < LEVEL_EIGHTH)
-        c->level = LEVEL_EIGHTH;
     c->is_light = joined->is_light;
-    if (c->is_light && c->level < LEVEL_FOURTEENTH)
-        c->level = LEVEL_FOURTEENTH;
+    c->level = MAX(c->level, LEVEL_FLOOR);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (joined->members[i].node_id == 0)
             continue;

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/note.h"
 #include "state/wal/fsck.h"
 
@@ -74,16 +73,10 @@ int incarnations_begin(const char *dir, const struct config *c, struct progress 
                        struct incarnations *all, uint64_t *life)
 {
     uint64_t random = 0;
-    int rc = 0;
-    /* At a lower feature level, an older program may start next, and would leave a gap in the list.
-     * The file is written nevertheless, to reserve its space. */
-    all->count = 0;
-    if (c->level >= LEVEL_TENTH) {
-        rc = read_list(dir, c->node_id, all);
-        append(all, last);
-        if (rc == 0)
-            rc = config_random_id(&random);
-    }
+    int rc = read_list(dir, c->node_id, all);
+    append(all, last);
+    if (rc == 0)
+        rc = config_random_id(&random);
     if (rc == 0)
         rc = write_list(dir, c->node_id, all);
     if (rc < 0)

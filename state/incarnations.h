@@ -1,7 +1,7 @@
 /* state/incarnations.h: the history of a state directory, by which it recognizes that it is an
  * outdated copy (node/members/copies.h).
  *
- * The file `life` has the number of the current incarnation. From LEVEL_TENTH on, each start adds a
+ * The file `life` has the number of the current incarnation. Each start adds a
  * random amount to it, so two copies of one directory continue with different numbers. The file
  * `incarnations` lists the earlier numbers, each with the last batch that the log had at its end.
  * The directory therefore contains a given state of this node only if it lists that incarnation,

@@ -94,6 +94,18 @@ static int go_back(struct store *s, uint64_t proposed_ns)
     return members_put(s);
 }
 
+/* Every founder creates the root directory without a time, so that the replicas are equal. */
+static int date_new_root(struct store *s)
+{
+    struct inode root;
+    int rc = inode_get(s, FS_ROOT_INO, &root);
+    if (rc)
+        return rc;
+    root.attr.atime_ns = root.attr.mtime_ns = root.attr.ctime_ns = s->meta.time_ns;
+    root.attr.btime_ns = s->meta.time_ns;
+    return inode_put(s, &root);
+}
+
 int apply_time(struct store *s, uint64_t slot, uint64_t proposed_ns)
 {
     const struct membership *m = &s->membership;
@@ -101,5 +113,5 @@ int apply_time(struct store *s, uint64_t slot, uint64_t proposed_ns)
     int rc = goes_back ? go_back(s, proposed_ns) : 0;
     /* A slot adopted from a previous leader may have an earlier time than the slot before it. */
     s->meta.time_ns = proposed_ns > s->meta.time_ns ? proposed_ns : s->meta.time_ns + 1;
-    return rc;
+    return rc == 0 && slot == 1 && m->level >= LEVEL_FLOOR ? date_new_root(s) : rc;
 }

@@ -178,6 +178,7 @@ uint64_t host_met(const struct host *h)
     if (!config_is_formed(&h->config))
         return 0;
     uint64_t hash = XXH3_64bits(ids, h->config.member_count * sizeof ids[0]);
+    hash ^= h->config.founding_level;
     return hash ? hash : 1;
 }
 

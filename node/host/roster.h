@@ -3,6 +3,7 @@
 #ifndef NODE_HOST_ROSTER_H
 #define NODE_HOST_ROSTER_H
 
+#include "base/level.h"
 #include "node/host/host.h"
 
 enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than this */ };
@@ -25,6 +26,12 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
     EACH_SEAT (h, seat)                                                                            \
         if (member_applies_slots(&(h)->membership.members[seat]))
 /* NOLINTEND(bugprone-macro-parentheses) */
+
+/* Returns true if the cluster is known to be below LEVEL_FLOOR (node/members/migration.h). */
+static inline bool host_is_migrating(const struct host *h)
+{
+    return h->membership.level != 0 && h->membership.level < LEVEL_FLOOR;
+}
 
 uint32_t roster_everyone(const struct host *h);
 /* The members that have the files, those that apply slots, and the arbiters, which do neither. */

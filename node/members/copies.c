@@ -2,7 +2,6 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
@@ -40,16 +39,12 @@ struct peer_seen copies_seen(void *host, uint32_t seat)
     if (node_id == 0 || h->stop_phase == STOP_CLOSING)
         return (struct peer_seen){0};
     struct progress seen = seen_find(&h->seen, node_id);
-    uint64_t life = h->membership.level >= LEVEL_TENTH ? session_life(h, node_id) : 0;
-    return (struct peer_seen){node_id, seen.life, seen.batch, life};
+    return (struct peer_seen){node_id, seen.life, seen.batch, session_life(h, node_id)};
 }
 
 static bool is_contained(const struct host *h, const struct peer_seen *seen)
 {
     struct progress own = own_progress(h);
-    /* A member reports its progress only after its directory has this feature level. */
-    if (seen->life != 0 && h->config.level < LEVEL_TENTH)
-        return false;
     return incarnations_contain(&h->incarnations, own,
                                 (struct progress){seen->life, seen->batch}) &&
            incarnations_contain(&h->incarnations, own, (struct progress){seen->session_life, 0});
@@ -127,9 +122,8 @@ void copies_stop_as_superseded(struct host *h, const char *recovered)
 
 void copies_send(struct host *h)
 {
-    if (h->membership.level < LEVEL_TENTH || h->config.level < LEVEL_TENTH || h->is_copy ||
-        h->stop_phase == STOP_CLOSING || !copies_is_checked(h) ||
-        transport_dial_back(h->transport)->is_awaited)
+    if (h->membership.version == 0 || h->is_copy || h->stop_phase == STOP_CLOSING ||
+        !copies_is_checked(h) || transport_dial_back(h->transport)->is_awaited)
         return;
     struct progress own = own_progress(h);
     if (h->takeover) { /* before any member knows of this progress */
@@ -226,7 +220,7 @@ void copies_save(struct copies *c)
         return;
     schedule(c, gossip_refresh(c->host));
     copy_tables(c);
-    /* Neither this host's own progress nor a rise of the feature level makes a write due. */
+    /* This host's own progress makes no write due. */
     if (c->due_ns || c->has_positions)
         write_file(&c->work);
 }

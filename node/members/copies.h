@@ -1,7 +1,7 @@
 /* node/members/copies.h: stops a daemon whose state directory is an outdated copy or a clone. Such
  * a node has forgotten votes, so a majority that includes it can lose decided changes. Loop thread.
  *
- * From LEVEL_TENTH on, each member reports its progress to the others twice a second: its
+ * Each member reports its progress to the others twice a second: its
  * incarnation, and its last synced log batch. They store it (state/seen.h), and return it in
  * `hello`, `refuse` and their own reports, together with the incarnation of the member's session in
  * their store. The member compares that with its history (state/incarnations.h) before it

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
@@ -41,12 +40,15 @@ static void form(struct host *h)
     host_send_status(h);
 }
 
-static bool do_all_support(const struct host *h, uint32_t level)
+uint32_t forming_other_versions(const struct host *h)
 {
-    for (uint32_t i = 0; i < h->config.member_count; i++)
-        if (i != h->config.self && h->peers[i].level < level)
-            return false;
-    return true;
+    uint64_t met = host_met(h);
+    uint32_t others = 0;
+    for (uint32_t i = 0; met && i < h->config.member_count; i++) {
+        uint64_t difference = h->peers[i].status.met ^ met; /* of the founding levels, if small */
+        others |= (uint32_t)(difference != 0 && difference <= UINT8_MAX) << i;
+    }
+    return others;
 }
 
 void forming_on_status(struct host *h)
@@ -57,8 +59,7 @@ void forming_on_status(struct host *h)
     for (uint32_t i = 0; i < h->config.member_count; i++)
         if (i != h->config.self && h->peers[i].status.met != met)
             return;
-    if (do_all_support(h, LEVEL_TENTH))
-        h->config.cluster_id = config_unique_cluster_id(&h->config, NULL);
+    h->config.cluster_id = config_unique_cluster_id(&h->config, NULL);
     form(h);
 }
 

@@ -12,7 +12,10 @@
  *    member that connects with a different ID is refused, because its directory was wiped.
  * 4. A node with pinned IDs sends them in its hello. A member that missed the end of step 2 adopts
  *    them and discards the IDs that it had collected. So if a host was wiped after some members had
- *    pinned its old ID, its new ID is not a member, and connections to it are closed. */
+ *    pinned its old ID, its new ID is not a member, and connections to it are closed.
+ *
+ * The hash also covers the feature level at which the cluster is to begin, which is that of the
+ * program that ran `init`. Founders of different versions therefore form no cluster. */
 #ifndef NODE_MEMBERS_FORMING_H
 #define NODE_MEMBERS_FORMING_H
 
@@ -20,6 +23,8 @@
 
 /* Writes the pinned members into a store that has no membership. Returns 0 or -errno. */
 int forming_begin_membership(struct host *h);
+/* Returns the founders that have announced the same node IDs, but another feature level. */
+uint32_t forming_other_versions(const struct host *h);
 /* Forms the cluster if all members have announced the same hash. */
 void forming_on_status(struct host *h);
 /* Checks @hello while the cluster is not formed. Returns the reason to refuse it, or NULL. */

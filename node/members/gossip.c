@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/level.h"
 #include "node/host/roster.h"
 
 struct standby_state gossip_load(struct host *h)
@@ -12,14 +11,9 @@ struct standby_state gossip_load(struct host *h)
                                   .lowest_mark = h->positions.lowest_mark};
 }
 
-static bool is_enabled(const struct host *h)
-{
-    return h->membership.level >= LEVEL_TWELFTH && h->config.level >= LEVEL_TWELFTH;
-}
-
 bool gossip_is_stored(const struct host *h)
 {
-    return h->driver && is_enabled(h);
+    return h->driver && h->membership.version != 0;
 }
 
 static struct peer_position own_position(const struct host *h, uint64_t base)
@@ -57,7 +51,7 @@ void gossip_view(const struct host *h, struct positions *out)
         m->last.node_id = member->node;
         if (h->positions.at[i].last.node_id == member->node)
             m->last = h->positions.at[i].last;
-        if (h->peers[i].told_ns && (!is_enabled(h) || !position_is_known(&m->last)))
+        if (h->peers[i].told_ns && !position_is_known(&m->last))
             take_status(m, &h->peers[i]);
     }
     if (!h->driver)

@@ -2,9 +2,8 @@
  * Loop thread.
  *
  * After a disaster, the hosts with the newest data cannot be asked, and a survivor may have been
- * down while they worked. From LEVEL_TWELFTH on, each member therefore sends its whole table with its
- * progress, and stores it (node/members/copies.h does both). Below that feature level, the table
- * has only the statuses that this daemon has received. */
+ * down while they worked. Each member therefore sends its whole table with its progress, and
+ * stores it (node/members/copies.h does both). */
 #ifndef NODE_MEMBERS_GOSSIP_H
 #define NODE_MEMBERS_GOSSIP_H
 

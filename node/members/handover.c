@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "base/text/advice.h"
@@ -27,8 +26,7 @@ static bool pass_on(const struct host *h, uint64_t leader)
 {
     struct transport_peer_view peer;
     uint32_t seat = membership_seat(&h->membership, leader);
-    if (seat == MEMBERS_MAX || !roster_connected(h, seat, &peer) ||
-        h->membership.level < LEVEL_SECOND)
+    if (seat == MEMBERS_MAX || !roster_connected(h, seat, &peer))
         return false;
     struct peer_message m = {.kind = PEER_HANDOVER, .handover = {.leader = leader}};
     transport_send(h->transport, UINT32_C(1) << seat, &m);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "node/host/roster.h"
 #include "node/members/copies.h"
 #include "node/members/forming.h"
@@ -36,14 +35,6 @@ static bool may_be_news(const struct host *h, const struct peer_hello *hello)
     return hello->version > h->membership.version || hello->member_count == 0;
 }
 
-/* Below LEVEL_TENTH, which has node/members/copies.h, a copy of a state directory shows only as two
- * processes with the same incarnation, or as an incarnation that decreases. */
-static bool is_copy(const struct host *h, const struct peer *m, const struct peer_hello *hello)
-{
-    return h->membership.level < LEVEL_TENTH && m->node_id == hello->node_id &&
-           (hello->life < m->life || (hello->life == m->life && hello->process != m->process));
-}
-
 /* Returns true if a different daemon is connected as the member, and responds. A restarted member
  * can look like that briefly, so the refusal is not final. */
 static bool is_rival(const struct host *h, uint32_t seat, const struct peer_hello *hello)
@@ -59,8 +50,6 @@ static bool is_rival(const struct host *h, uint32_t seat, const struct peer_hell
 static const char *check_member(struct host *h, uint32_t seat, const struct peer_hello *hello)
 {
     struct peer *m = &h->peers[seat];
-    if (is_copy(h, m, hello))
-        return transport_copied;
     if (!is_rival(h, seat, hello)) {
         m->node_id = hello->node_id;
         m->life = hello->life;

@@ -21,7 +21,7 @@
 
 uint32_t levels_now(const struct host *h)
 {
-    return h->membership.level ? h->membership.level : LEVEL_FIRST;
+    return h->membership.level ? h->membership.level : h->config.level;
 }
 
 /* @rc: the result of writing @level to the state directory. Returns it. */
@@ -54,7 +54,7 @@ static uint32_t known_by(const struct host *h, uint32_t seat)
         return level_known();
     if (!roster_connected(h, seat, &peer))
         return 0;
-    return h->peers[seat].level ? h->peers[seat].level : LEVEL_FIRST;
+    return h->peers[seat].level;
 }
 
 static uint32_t known_by_all(const struct host *h)
@@ -118,7 +118,7 @@ static void send_levels(struct levels *l)
         .kind = PEER_LEVEL,
         .level = {.promised = l->promised, .wanted = l->wanted, .life = h->clients.life}};
     EACH_SEAT (h, i)
-        to |= (uint32_t)(i != h->self && known_by(h, i) > LEVEL_FIRST) << i;
+        to |= (uint32_t)(i != h->self && known_by(h, i) != 0) << i;
     if (to)
         transport_send(h->transport, to, &m);
     l->told_ns = clock_now_ns();
@@ -169,7 +169,8 @@ static void withdraw_promise(struct levels *l)
     struct host *h = l->host;
     struct membership now;
     if (l->promised || l->wanted || l->writing.level || h->config.level <= levels_now(h) ||
-        h->membership.level == 0 || h->clients.life != h->life || !clients_are_open(&h->clients))
+        h->membership.level < LEVEL_FLOOR || h->clients.life != h->life ||
+        !clients_are_open(&h->clients))
         return;
     store_membership(h->store, &now);
     if (now.level != h->membership.level)
@@ -192,7 +193,7 @@ static bool find_missing(const struct host *h, uint32_t level, char *text, size_
                      COMMAND("member remove %s", name));
         else
             snprintf(text, size, "%s runs paxfs %s; upgrade it first", name,
-                     h->peers[i].host.version[0] ? h->peers[i].host.version : "0.1.0");
+                     h->peers[i].host.version);
         return true;
     }
     return false;
@@ -288,27 +289,12 @@ static void start_if_due(struct levels *l, uint64_t now_ns)
     if (able != l->able)
         l->able_ns = now_ns;
     l->able = able;
-    if (able <= levels_now(h) || h->membership.level == 0 || !host_is_serving(h))
+    if (able <= levels_now(h) || h->membership.level < LEVEL_FLOOR || !host_is_serving(h))
         return;
     if (now_ns - l->able_ns >= ABLE_NS || has_no_files(h)) {
         l->wanted = able;
         l->is_requested = false;
     }
-}
-
-bool levels_can_rise(const struct host *h)
-{
-    return known_by_all(h) > levels_now(h);
-}
-
-void levels_raise_now(struct levels *l)
-{
-    if (l->wanted || !host_is_serving(l->host))
-        return;
-    l->wanted = known_by_all(l->host);
-    l->is_requested = false;
-    promise(l, l->wanted);
-    send_levels(l);
 }
 
 static void advance(struct levels *l, uint64_t now_ns)
@@ -374,7 +360,7 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
                                     COMMAND("upgrade")));
         return;
     }
-    if (operator_refuses(h, r, LEVEL_FIRST))
+    if (operator_refuses(h, r, LEVEL_FLOOR))
         return;
     snprintf(l->obstacle, sizeof l->obstacle, NO_RESPONSE);
     operator_hold(h, &l->request, r, l->obstacle);

@@ -22,10 +22,10 @@ struct levels {
     uint32_t able;     /* highest level that all members support */
     uint64_t able_ns;  /* when `able` last changed */
     uint64_t told_ns;
-    bool is_under_way;       /* the raise command is in flight */
-    uint64_t submitted_ns;   /* when the raise command was last submitted */
-    struct admin_request *request; /* `paxfs upgrade finish` */
-    bool is_requested;       /* `wanted` is that of a request, and ends with it */
+    bool is_under_way;               /* the raise command is in flight */
+    uint64_t submitted_ns;           /* when the raise command was last submitted */
+    struct admin_request *request;   /* `paxfs upgrade finish` */
+    bool is_requested;               /* `wanted` is that of a request, and ends with it */
     char obstacle[ADMIN_ERROR_SIZE]; /* the cause that the request reports if it times out */
     int promise_error;               /* of the last attempt to write a promise; 0 or -errno */
     struct {
@@ -42,10 +42,6 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
 /* Returns the feature level that this host is raising, once all members have promised it. Only
  * claims can then delay the raise. Otherwise returns 0. */
 uint32_t levels_ready(const struct levels *l);
-/* Returns true if all members are connected, and support a higher feature level. */
-bool levels_can_rise(const struct host *h);
-/* Starts that raise without the usual delay, if this host is the leader. */
-void levels_raise_now(struct levels *l);
 /* Returns the feature level of the replicated state, as far as this host knows. */
 uint32_t levels_now(const struct host *h);
 /* Records that a program must support @level to open this state directory. 0 or -errno. */

@@ -14,6 +14,7 @@
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
 #include "node/locks/fence_report.h"
+#include "node/report/health/beginning.h"
 #include "node/report/health/distant_leader.h"
 #include "node/report/health/late_events.h"
 #include "node/report/health/outage.h"
@@ -564,17 +565,11 @@ void health_judge(const struct sources *s, struct health *health)
 {
     const struct host *h = s->host;
     *health = (struct health){0};
-    if (h->is_asking_back) {
+    if (h->is_asking_back)
         judge_comeback(s->comeback, health);
-    } else if (!h->driver) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_HOST, "not_formed",
-                              "run paxfs start on every host; all members must connect once to "
-                              "form the cluster, with the same --cluster and key. If the cluster "
-                              "exists and this host was reinstalled, %s",
-                              remedy_rejoin(h, (char[ADVICE_SIZE]){0}));
-        snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
-    }
+    else if (!h->driver)
+        beginning_report_forming(h, health);
+    beginning_report_migration(h, health);
     judge_own_address(h, health);
     bool is_in_contact = !h->address_error && !own_address_is_unreached(h);
     if (is_in_contact) { /* otherwise nothing is known of the other hosts */
@@ -630,7 +625,6 @@ void health_judge(const struct sources *s, struct health *health)
     judge_quotas(h, health);
     late_events_add_reason(s->notifier, health);
     remedy_suggest_stale_access(h, health);
-    remedy_report_inactive_relaxed(h, health);
     if (http_error(s->http)) {
         struct reason *r = health_add_reason(
             health, IMPACT_NONE, "http_failed",

@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/text/advice.h"
 #include "fs/writebehind/claimer.h"
 #include "mount-helper/holder/holding.h"
 #include "node/host/operator.h"
@@ -65,12 +64,10 @@ static bool has_room(struct host *h)
 
 static enum permit_verdict evaluate(struct host *h)
 {
-    if (h->membership.level < LEVEL_THIRD)
+    if (h->membership.level < LEVEL_FLOOR)
         return PERMIT_NO_LEVEL;
     if (h->membership.ahead != AHEAD_ON)
         return PERMIT_OFF;
-    if (h->membership.level < LEVEL_FOURTH)
-        return PERMIT_NO_LEVEL;
     if (h->mount.is_sync)
         return PERMIT_SYNC;
     if (!writebehind_can(h->writebehind) || !holding_is_there())
@@ -146,7 +143,7 @@ static void settle(struct permit *p)
     if (!p->has_choice)
         p->choice = choice_read(h->state_dir);
     p->has_choice = true;
-    if (p->choice == CHOICE_NONE || h->membership.level < LEVEL_THIRD || p->is_submitted)
+    if (p->choice == CHOICE_NONE || h->membership.level < LEVEL_FLOOR || p->is_submitted)
         return;
     enum membership_ahead now = h->membership.ahead;
     if (p->choice == CHOICE_FSYNC && now == AHEAD_UNDECIDED) {
@@ -199,19 +196,10 @@ static void continue_request(struct permit *p)
 void permit_on_request(void *permit, struct admin_request *r, const msgpack_object *params)
 {
     struct permit *p = permit;
-    const struct host *h = p->host;
-    char set[8], why[ADMIN_ERROR_SIZE] = "";
+    char set[8];
     admin_get_text(params, "set", set, sizeof set, "");
-    if (h->membership.level < LEVEL_THIRD)
-        snprintf(why, sizeof why,
-                 "ahead: the cluster is at feature level %u, where every change is synchronous; "
-                 "write-behind needs feature level %u. See '%s'.",
-                 h->membership.level, LEVEL_FOURTH, COMMAND("upgrade"));
-    else if (set[0] && p->request)
-        snprintf(why, sizeof why,
-                 "ahead: the setting is already being changed; run the command again");
-    if (why[0]) {
-        admin_reply_error(r, why);
+    if (set[0] && p->request) {
+        admin_reply_error(r, "ahead: the setting is already being changed; run the command again");
         return;
     }
     if (!set[0]) {
@@ -238,7 +226,7 @@ void permit_tick(void *permit)
     }
     if (p->request)
         continue_request(p);
-    bool is_new = p->choice != CHOICE_NONE; /* the feature level and the setting are imminent */
+    bool is_new = p->choice != CHOICE_NONE; /* the setting is imminent */
     if (!atomic_exchange(&p->is_stale, false) && !is_new && now_ns - p->updated_ns < UPDATE_NS)
         return;
     permit_update(p);

@@ -10,7 +10,7 @@
 #include "node/writebehind/recalls.h"
 
 enum permit_verdict {
-    PERMIT_NO_LEVEL, /* the cluster is below LEVEL_FOURTH */
+    PERMIT_NO_LEVEL, /* the cluster has not formed, or is migrating */
     PERMIT_GIVEN,
     PERMIT_OFF,       /* the replicated setting is off */
     PERMIT_SYNC,      /* the mount has the option `sync` or `dirsync` */

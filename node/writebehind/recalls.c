@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
@@ -34,8 +33,7 @@ static bool is_after_election(const struct recalls *r, uint64_t generation)
 {
     const struct host *h = r->host;
     bool has_leader = h->driver && driver_view(h->driver)->leader != 0;
-    return h->membership.level >= LEVEL_FOURTH && has_leader && r->election.count == h->elections &&
-           generation > r->election.last;
+    return has_leader && r->election.count == h->elections && generation > r->election.last;
 }
 
 /* A command in flight. */
@@ -109,7 +107,7 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
 
 static bool wants_all(const struct recalls *r)
 {
-    return r->wanted_level > LEVEL_THIRD && r->wanted_level > r->host->membership.level;
+    return r->wanted_level > r->host->membership.level;
 }
 
 int recalls_read_claims(struct host *h, struct claims *terms)
@@ -223,8 +221,7 @@ void recalls_tick(void *recalls)
     struct recalls *r = recalls;
     struct host *h = r->host;
     struct claims terms;
-    if (h->membership.level < LEVEL_THIRD || h->stop_phase != STOP_NOT || !host_is_serving(h) ||
-        recalls_read_claims(h, &terms))
+    if (h->stop_phase != STOP_NOT || !host_is_serving(h) || recalls_read_claims(h, &terms))
         return;
     for (uint32_t i = 0; i < terms.count; i++)
         if (!terms.terms[i].is_over && membership_has_retired(&h->membership, terms.terms[i].node))

@@ -8,7 +8,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "node/writebehind/writebehind.h"
 
@@ -47,8 +46,6 @@ void returned_tick(void *returned)
 
 bool returned_are_applied(struct returned *r, uint64_t *last)
 {
-    if (r->host->membership.level < LEVEL_FOURTH)
-        return recalls_end(r->recalls, last);
     if (writebehind_has_late_buffers(r->host->writebehind) ||
         writebehind_has_late_changes(r->host->writebehind))
         return false;
@@ -78,9 +75,8 @@ bool returned_are_confirmed(struct returned *r, uint64_t since_ns)
     bool must_wait = false;
     if (recalls_read_claims(r->host, &terms) != 0)
         return false;
-    bool may_be_late = r->host->membership.level >= LEVEL_LATE_CHANGES;
     for (const struct host_term *t = terms.terms; t < terms.terms + terms.count; t++)
-        if (!t->is_over || (may_be_late && !t->is_yielded))
+        if (!t->is_over || !t->is_yielded)
             must_wait |= buffer_inquiry_must_wait(&r->recalls->inquiry, t->node, since_ns);
     return !must_wait;
 }

@@ -308,11 +308,10 @@ Test(config, a_directory_of_an_unknown_level_is_refused_and_not_called_damaged)
 {
     struct config c = init_state();
     char text[4096];
-    cr_assert_eq(config_set_level(state, &c, LEVEL_SECOND), -ENOENT, "it has no log yet");
-    cr_expect_eq(load(&c), 0, "%s", error);
-    cr_expect_eq(c.level, LEVEL_SECOND, "this comes first");
-    change_config("version=2", "version=99");
+    uint32_t next = level_known() + 1;
+    cr_assert_eq(config_set_level(state, &c, next), -ENOENT, "it has no log yet");
     cr_assert_eq(note_read(state, "config", text, sizeof text), 0);
+    cr_expect_eq(strtoul(text + strlen("version="), NULL, 10), next, "this comes first");
     cr_expect_eq(load(&c), -EPROTONOSUPPORT);
     cr_expect(strstr(error, "upgrade paxfs on this host"), "%s", error);
 }
@@ -322,9 +321,9 @@ Test(config, a_config_that_was_changed_is_refused_with_file_and_line)
     static const struct {
         const char *from, *to, *reason;
     } cases[] = {
-        {"version=1", "version=01", "line 1: the version"},
-        {"version=1\n", "", "first line is not version"},
-        {"version=1\n", "\nversion=1\n", "line 1: expected key=value"},
+        {"version=", "version=0", "line 1: the version"},
+        {"version=", "#version=", "first line is not version"},
+        {"version=", "\nversion=", "line 1: expected key=value"},
         {"cluster_id=", "cluster_id=0", "line 2: expected an ID"},
         {"node_id=", "node_id= ", "line 3: expected an ID"},
         {"node_id=", "node-id=", "line 3: unknown key"},
@@ -336,13 +335,15 @@ Test(config, a_config_that_was_changed_is_refused_with_file_and_line)
         {"listen=10.0.0.1:7600", "listen=", "line 5: the value is empty"},
         {"name=n1\n", "name=n1\njoined=0\n", "line 5: the value is not 1"},
         {"name=n1\n", "name=n1\njoined=1\njoined=1\n", "line 6: duplicate key"},
-        {"member=n1=10.0.0.1", "member=n1=10.0.0.300", "line 6: \"10.0.0.300"},
+        {"founding_level=", "founding_level=9", "line 6: founding_level is not a number"},
+        {"founding_level=", "founding_level=1\nfounding_level=", "line 7: duplicate key"},
+        {"member=n1=10.0.0.1", "member=n1=10.0.0.300", "line 7: \"10.0.0.300"},
         {"member=n2=10.0.0.2", "member=n2=10.0.0.3", "cluster_id does not match"},
         {"member=n2=10.0.0.2:7600\n", "", "cluster_id does not match"},
-        {"member=n2=10.0.0.2:7600\n", "member=n2\n", "line 7"},
+        {"member=n2=10.0.0.2:7600\n", "member=n2\n", "line 8"},
         {"member=n3=[fe80::1]:7600\n", "member=n3=[fe80::1]:7600", "the line is not terminated"},
         {"member=n3=[fe80::1]:7600\n", "member=n3=[fe80::1]:7600\n\n",
-         "line 9: expected key=value"},
+         "line 10: expected key=value"},
     };
     struct config c = init_state();
     char text[4096];
@@ -427,15 +428,15 @@ Test(config, ids_that_contradict_are_refused)
     static const struct {
         const char *text, *reason;
     } cases[] = {
-        {"pin=n9=0000000000000001\n", "line 9: the pin names no member"},
-        {"pin=n2=1\n", "line 9: expected pin=NAME=ID"},
-        {"pin=n2=0000000000000000\n", "line 9: expected pin=NAME=ID"},
-        {"pin=n2\n", "line 9: expected pin=NAME=ID"},
-        {"pins=n2=0000000000000001\n", "line 9: unknown key"},
+        {"pin=n9=0000000000000001\n", "line 10: the pin names no member"},
+        {"pin=n2=1\n", "line 10: expected pin=NAME=ID"},
+        {"pin=n2=0000000000000000\n", "line 10: expected pin=NAME=ID"},
+        {"pin=n2\n", "line 10: expected pin=NAME=ID"},
+        {"pins=n2=0000000000000001\n", "line 10: unknown key"},
         {"pin=n2=0000000000000001\npin=n3=0000000000000001\n",
-         "line 10: two members have the same ID"},
+         "line 11: two members have the same ID"},
         {"pin=n2=0000000000000001\npin=n2=0000000000000002\n",
-         "line 10: the member is pinned twice"},
+         "line 11: the member is pinned twice"},
         {"pin=n1=0000000000000001\n", "this host is pinned"},
     };
     struct config c = init_state();

@@ -1,3 +1,4 @@
+#include "migrate/old_directory.h"
 #include "state/incarnations.h"
 
 #include <criterion/criterion.h>
@@ -92,10 +93,9 @@ Test(incarnations, starts_of_an_older_program_leave_no_gap)
 {
     (void)start(0);
     uint64_t promised = start(1);
-    config.level = LEVEL_NINTH;
     cr_assert_eq(config_begin_life(dir, promised + 5), 0);
-    cr_expect_eq(start(2), promised + 6);
-    config.level = LEVEL_TENTH;
+    cr_assert_eq(old_directory_convert(dir, 9), 0);
+    (void)start(2);
     cr_expect(contains((struct progress){start(3), 3}, promised + 3, 0));
 }
 
