@@ -38,7 +38,7 @@ static bool is_allowed(const char *symbol)
     return false;
 }
 
-/* The core, and the tables of migrate/ that it uses, in the build folder of this program. */
+/* The core, and the table of migrate/ that it uses, in the build folder of this program. */
 static FILE *open_symbols(const char *options)
 {
     char path[PATH_MAX], command[3 * PATH_MAX];
@@ -48,8 +48,9 @@ static FILE *open_symbols(const char *options)
     for (int up = 0; up < 2; up++)
         *strrchr(path, '/') = '\0';
     snprintf(command, sizeof command,
-             "nm -P %s '%s/consensus/libconsensus.a' '%s/migrate/libmigrate.a'", options, path,
-             path);
+             "nm -P %s '%s/consensus/libconsensus.a' "
+             "'%s/migrate/CMakeFiles/migrate.dir/old_formats.c.o'",
+             options, path, path);
     FILE *f = popen(command, "r");
     cr_assert_not_null(f);
     return f;
