@@ -99,8 +99,7 @@ struct event {
             uint32_t log_percent; /* on an arbiter: the used part of its log */
             uint32_t user_reads;  /* since the previous tick, with or without a lease */
             enum distant_reads distant_reads;
-            bool is_store_idle;     /* the driver withholds the slots that are not applied */
-            bool may_shorten_lease; /* at this feature level, heartbeats carry `lease_ns` */
+            bool is_store_idle; /* the driver withholds the slots that are not applied */
         };
         struct {
             uint64_t applied, checkpointed;

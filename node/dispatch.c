@@ -101,8 +101,7 @@ static void tick_core(void *host)
     struct host *h = host;
     struct event tick = {.kind = EVENT_TICK,
                          .user_reads = atomic_exchange(&h->reads.user_reads, 0),
-                         .distant_reads = h->reads.distant_reads,
-                         .may_shorten_lease = true};
+                         .distant_reads = h->reads.distant_reads};
     driver_step(h->driver, &tick);
 }
 
