@@ -11,7 +11,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "fs/store/records/damage.h"
@@ -244,12 +243,7 @@ void host_apply_decided(struct host *h)
 
 bool host_is_relaxed(const struct host *h)
 {
-    return h->mount.frontend && h->mount.is_relaxed && h->membership.level >= LEVEL_LATE_CHANGES;
-}
-
-bool host_awaits_level_for_relaxed(const struct host *h)
-{
-    return h->driver && h->mount.frontend && h->mount.is_relaxed && !host_is_relaxed(h);
+    return h->mount.frontend && h->mount.is_relaxed;
 }
 
 void host_send_status(struct host *h)

@@ -41,7 +41,7 @@ struct peer {
     struct peer_host host;     /* as last reported */
     struct keyring keys;       /* on its disk, as last reported */
     struct promise promise;    /* as last reported */
-    uint32_t level;   /* highest feature level that it supports, from its last hello; 0: level 1 */
+    uint32_t level;   /* highest feature level that it supports, from its last hello; 0: unknown */
     uint64_t told_ns; /* when it last reported its status; 0: never */
     uint64_t lag_slots;              /* its lag when it last reported its status */
     uint64_t stalled_at, stalled_ns; /* its applied slot, and for how long it has lagged there */
@@ -238,10 +238,8 @@ void host_drain_submitted(struct host *h);
 
 /* Applies the slots that wait for a larger batch (node/engine/gathering.h), before a report. */
 void host_apply_decided(struct host *h);
-/* The mount has the option `relaxed`, and the cluster has the feature level for it. */
+/* The mount has the option `relaxed`. */
 bool host_is_relaxed(const struct host *h);
-/* The mount has that option, but the cluster is known to be below its feature level. */
-bool host_awaits_level_for_relaxed(const struct host *h);
 /* Sends this host's status to the members. */
 void host_send_status(struct host *h);
 struct peer_traffic host_traffic(const struct host *h);

@@ -9,7 +9,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "node/host/operator.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
@@ -489,7 +488,7 @@ static bool look_at_add(struct change *c)
 
 static bool cancel(struct change *c, const struct invitation *v)
 {
-    if (c->host->membership.level < LEVEL_FLOOR)
+    if (host_is_migrating(c->host))
         return refuse(c, "%s is only invited, and an invitation cannot be cancelled while the cluster "
                          "is migrating; repeat the command when %s no longer shows migrating",
                       c->name, COMMAND("status"));

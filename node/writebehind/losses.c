@@ -177,7 +177,7 @@ void losses_pack(struct buffer *b, const struct losses_view *view)
 
 static bool can_submit(const struct host *h)
 {
-    return h->driver && h->membership.level >= LEVEL_FOURTH && !h->has_left;
+    return h->driver && h->membership.level >= LEVEL_FLOOR && !h->has_left;
 }
 
 static void on_recorded(void *losses, int error, const struct fs_outcome *outcome)

@@ -17,6 +17,8 @@ static const char *inactive_reason(const msgpack_object *ahead, char out[ADVICE_
 {
     char why[TEXT_ROOM];
     admin_get_text(ahead, "why_not", why, sizeof why, "");
+    if (strcmp(why, "level") == 0)
+        return "the cluster is migrating";
     if (strcmp(why, "sync") == 0)
         return "the mount has the option sync";
     if (strcmp(why, "reads") == 0)

@@ -191,7 +191,7 @@ const char *remedy_replace(const struct host *h, const struct member *m, char ou
 
 void remedy_suggest_stale_access(const struct host *h, struct health *health)
 {
-    if (h->config.is_arbiter || h->membership.level < LEVEL_TWELFTH ||
+    if (h->config.is_arbiter || h->membership.level < LEVEL_FLOOR ||
         h->membership.stale_access != STALE_ACCESS_UNDECIDED)
         return;
     struct reason *r = health_add_reason(health, IMPACT_NONE, "stale_open",
@@ -200,19 +200,6 @@ void remedy_suggest_stale_access(const struct host *h, struct health *health)
     snprintf(r->text, sizeof r->text,
              "all users can enter .paxfs/stale, a second path to every file, which bypasses rules "
              "for paths such as those of a web server");
-}
-
-void remedy_report_inactive_relaxed(const struct host *h, struct health *health)
-{
-    if (!host_awaits_level_for_relaxed(h))
-        return;
-    struct reason *r = health_add_reason(health, IMPACT_NONE, "relaxed_inactive",
-                                         "upgrade all hosts, then run %s; the option then takes "
-                                         "effect without a new mount",
-                                         COMMAND("upgrade finish"));
-    snprintf(r->text, sizeof r->text,
-             "the mount option relaxed has no effect yet, because it needs feature level %d",
-             LEVEL_LATE_CHANGES);
 }
 
 const char *remedy_refusal_cause(int error)

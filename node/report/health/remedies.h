@@ -25,8 +25,6 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
 const char *remedy_replace(const struct host *h, const struct member *m, char out[ADVICE_SIZE]);
 /* Adds the reason `stale_open` until the administrator has chosen a value for `stale-access`. */
 void remedy_suggest_stale_access(const struct host *h, struct health *health);
-/* Adds `relaxed_inactive` if the mount option `relaxed` needs a higher feature level. */
-void remedy_report_inactive_relaxed(const struct host *h, struct health *health);
 /* Why a late change was refused with the errno @error, in words. */
 const char *remedy_refusal_cause(int error);
 /* Sets the member of @r. Adds its host name to the remedy, if that helps to find the machine. */
