@@ -8,7 +8,7 @@ import hosts
 from harness import REPOSITORY, Failed, check, note, run, scratch_directory, skip, test
 from packages import archive_path, released_archive
 from releases import LAST
-from standby import COMMANDS_OF_1_0_0, add_service, roles, separate
+from standby import add_service, roles, separate
 from virtual_machine import VirtualMachine
 
 # Lists each synced file on the local disk. An error ends the program, and leaves its cause in /root/errors.
@@ -91,7 +91,7 @@ def set_up_last_release(machines):
     outputs(machines, "paxfs mount /srv/shared --update-fstab && mkdir -p /srv/shared/load")
     # The first host to be upgraded is the standby, and the second one is active.
     for machine, expected in (machines[1], {"n2": "held"}), (first, {"n2": "held", "n1": "waiting"}):
-        add_service(machine, COMMANDS_OF_1_0_0)
+        add_service(machine)
         first.poll(lambda expected=expected: roles(first) == expected, 120, "the roles are %s" % expected)
     for machine in machines:
         machine.write("/root/writer.py", WRITER)

@@ -3,6 +3,7 @@ import contextlib, glob, os, subprocess
 
 from harness import REPOSITORY, check, run, scratch_directory
 from machines import bare_network
+from releases import COMPAT, LAST
 
 
 def output(*command, **more):
@@ -39,6 +40,20 @@ def archive(_):
 def released_archive(commit):
     """The archive of a release, as the scripts of that release build it."""
     return run(os.path.join(REPOSITORY, "tests/packaging/released-archive"), commit, timeout=1200).output.splitlines()[-1]
+
+
+def as_last_release(package, directory):
+    """Repack @package with the daemon, the commands and the scripts of the last release, and a lower version."""
+    programs = run(os.path.join(COMPAT, "build"), LAST, timeout=600).output.splitlines()[-1]
+    released = os.path.join(directory, "released.deb")
+    run("dpkg-deb", "-R", package, directory + "/released")
+    run("bash", "-ec", """cp "$0"/{paxfs,paxfsd,paxfs-holder,mount.paxfs} usr/sbin; rm DEBIAN/md5sums
+        for script in preinst postinst prerm postrm; do
+            git -c safe.directory="$1" -C "$1" show "$2:packaging/$script" >DEBIAN/$script
+        done
+        sed -i 's/^Version: .*/&~released/' DEBIAN/control""", programs, REPOSITORY, LAST, cwd=directory + "/released")
+    run("dpkg-deb", "--root-owner-group", "-Znone", "-b", directory + "/released", released)
+    return released
 
 
 def unpack(machine, archive, name="archive"):

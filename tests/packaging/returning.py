@@ -3,20 +3,17 @@ import contextlib
 
 from harness import check, wait_until
 from machines import form_cluster, run_on_all
-from packages import archive_path, network, released_archive, unpack
-from releases import LAST_OF_15
+from packages import archive_path, network, unpack
 
 WARNING = "this host has not returned to its cluster"
 
 
 @contextlib.contextmanager
 def cluster(count, package, installation):
-    """Its machines also have the archive in /root/archive, and that of version 1.0.0 if @installation uses it."""
+    """Its machines also have the archive in /root/archive."""
     with network(count, package) as machines:
         for machine in machines:
             unpack(machine, archive_path())
-            if "released/" in installation:
-                unpack(machine, released_archive(LAST_OF_15), "released")
         run_on_all(machines, installation)
         form_cluster(machines)
         wait_until(lambda: machines[0].status()["membership"]["voters_up"] == count, 60, "all hosts vote")

@@ -3,12 +3,6 @@ import json, shlex
 
 from failover_recipes import code_blocks
 
-# The commands that administrators typed from the manual of version 1.0.0. Do not update them.
-COMMANDS_OF_1_0_0 = """mkdir -p /srv/shared/app /etc/systemd/system/app@.service.d
-ln -s /usr/share/paxfs/failover.conf /etc/systemd/system/app@.service.d/
-systemctl enable --now app@srv-shared
-"""
-
 
 def add_service(machine, commands=None):
     """Starts app@srv-shared with @commands, or else with those of the manual."""

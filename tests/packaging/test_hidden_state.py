@@ -25,9 +25,10 @@ def install_under(machine, cover):
 
 
 @test(needs=package, limit=900)
-def an_empty_cover_fails_the_installer(package):
+def a_cover_fails_the_installer(package):
     with cluster(1, package, "archive/install") as (machine,):
-        install_under(machine, EMPTY)
+        for cover in EMPTY, COPY:
+            install_under(machine, cover)
 
 
 @test(needs=package, limit=900)
@@ -35,13 +36,6 @@ def the_package_advises_no_restart_under_a_copy(package):
     with cluster(1, package, "dpkg -i paxfs.deb") as (machine,):
         check_cover_is_named(machine, COPY + " && dpkg -i later.deb", 0)
         machine.run("dpkg --purge paxfs && ! pgrep -x paxfsd")
-
-
-@test(needs=package, limit=1800)
-def a_cover_over_a_daemon_of_version_1_0_0_fails_the_installer(package):
-    for cover in EMPTY, COPY:
-        with cluster(1, package, "released/install") as (machine,):
-            install_under(machine, cover)
 
 
 @test(needs=package, limit=900)

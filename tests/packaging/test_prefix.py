@@ -4,19 +4,10 @@ import contextlib, re
 from failover_recipes import code_blocks
 from harness import check, test, wait_until
 from machines import bare_network, form_cluster
-from packages import archive_path, released_archive, unpack
-from releases import LAST_OF_15
-from standby import COMMANDS_OF_1_0_0, add_service, roles, separate
+from packages import archive_path, unpack
+from standby import add_service, roles, separate
 
 DANGLING = "find /etc/systemd /usr/bin /usr/sbin /usr/share/paxfs /usr/share/doc/paxfs -xtype l 2>&- | sort"
-# The ways in which an administrator may have linked a drop-in, by the name of its unit.
-LINKS = {
-    "a": "ln -s /usr/share/paxfs/failover.conf a@.service.d",
-    "b": "ln -s /opt/paxfs/share/paxfs/failover.conf 'b@.service.d/10 standby.conf'",
-    "c": "ln -s ../../../../opt/paxfs/share/paxfs/failover.conf c@.service.d",
-    "d": "ln -s ../b@.service.d/10\\ standby.conf d@.service.d/other.conf",
-    "e": "mv e@.service.d /root/e && ln -s /root/e e@.service.d && ln -s /opt/paxfs/share/paxfs/failover.conf /root/e",
-}
 
 
 @contextlib.contextmanager
@@ -66,37 +57,14 @@ def a_linked_prefix_on_a_network_disk_causes_no_ordering_cycle(machine):
 
 
 @test(needs=host, limit=600)
-def with_a_read_only_usr_a_new_link_into_the_prefix_works_at_boot(machine):
+def with_a_read_only_usr_the_link_to_the_drop_in_works_at_boot(machine):
     machine.protect_usr()
     separate(machine, "/opt")
     separate(machine, "/usr/local/bin") # for the program of the service
     machine.run("archive/install")
     form_cluster([machine])
     add_service(machine, "sed -i s,=paxfs-when,=/opt/paxfs/bin/paxfs-when, /etc/systemd/system/app@.service\n" +
-                COMMANDS_OF_1_0_0.replace("/usr/", "/opt/paxfs/"))
-    check_service_after_a_boot(machine)
-
-
-@test(needs=host, limit=1800)
-def an_upgrade_repairs_the_links_of_version_1_0_0(machine):
-    unpack(machine, released_archive(LAST_OF_15), "released")
-    separate(machine, "/opt")
-    machine.run("released/install --prefix /opt/paxfs")
-    form_cluster([machine])
-    add_service(machine, COMMANDS_OF_1_0_0)
-    for name, command in LINKS.items():
-        machine.run("cd /etc/systemd/system && mkdir {0}@.service.d && cp app@.service {0}@.service && {1}"
-                    .format(name, command))
-    machine.run("paxfs stop && cp -a /var/lib/paxfs /root/state && paxfs start")
-    machine.run("archive/install && test -f /usr/share/paxfs/kubernetes.yaml -a -d /usr/share/paxfs/prometheus")
-    machine.run("unshare --mount sh -ec 'umount -l /opt; for f in /etc/systemd/system/*@.service.d/*; do "
-                "grep -q Restart=always \"$f\"; done'")
-    check_service_after_a_boot(machine)
-    for name in LINKS:
-        machine.run("systemctl show %s@srv-shared -p Restart | grep =always" % name)
-
-    # A downgrade keeps the repair. It needs a state from before the rise of the feature level.
-    machine.run("paxfs stop && rm -r /var/lib/paxfs && mv /root/state /var/lib/paxfs && released/install && paxfs start")
+                code_blocks("Active and standby with systemd")[1].replace("/usr/share/", "/etc/systemd/"))
     check_service_after_a_boot(machine)
 
 

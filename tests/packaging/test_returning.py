@@ -1,8 +1,7 @@
 """An installation reports a host that worked before and does not return to its cluster."""
 from harness import check, test, wait_until
 from machines import run_on_all
-from packages import archive_path, network, package, released_archive, unpack
-from releases import LAST_OF_15
+from packages import archive_path, network, package, unpack
 from returning import cluster, succeeds, warns
 
 # Only the existing connections continue to work.
@@ -74,19 +73,12 @@ def after_a_purge_the_installer_fails_and_its_advice_works(package):
         machine.run("grep kept /srv/shared/file")
 
 
-@test(needs=package, limit=1800)
-def a_sole_host_that_version_1_0_0_has_purged_fails_the_installer_until_it_is_given_up(package):
-    with cluster(1, package, "released/install") as (machine,):
-        machine.run("paxfs-uninstall --purge", timeout=120)
-        warns(machine, "archive/install", advice="--update-fstab")
-        warns(machine, "archive/install", advice="delete /var/lib/paxfs/condition-before")
-        succeeds(machine, "rm /var/lib/paxfs/condition-before && archive/install")
-
-
 @test(needs=package, limit=900)
 def a_purged_member_fails_the_installer_only_if_it_was_running(package):
     with cluster(2, package, "archive/install") as (first, second):
         warns(first, "paxfs-uninstall --purge && archive/install", advice="--update-fstab")
+        warns(first, "archive/install", advice="delete /var/lib/paxfs/condition-before")
+        succeeds(first, "rm /var/lib/paxfs/condition-before && archive/install")
         succeeds(second, "paxfs stop && paxfs-uninstall --purge && archive/install")
 
 
@@ -122,8 +114,6 @@ def a_mount_that_is_not_in_fstab_returns_with_its_options_or_fails_the_installer
         unpack(machine, archive_path())
         machine.run("dpkg -i paxfs.deb && paxfs init --state '/srv/st ate' && "
                     "paxfs mount '/srv/st ate' '/srv/a 1' -o noexec && paxfs status --state '/srv/st ate' --wait 50")
-        # Like that of version 1.0.0, this script of the package does not record how the host works.
-        machine.run("sed -i 's/condition-before/unread/' /var/lib/dpkg/info/paxfs.prerm")
         succeeds(machine, "archive/install --replace-package && " + is_mounted)
 
         machine.run("paxfs-uninstall && { chattr -i '/srv/a 1'; rm -r '/srv/a 1'; }")
@@ -150,10 +140,10 @@ def a_read_only_state_directory_does_not_fail_the_removal_of_the_package(package
         check("cannot write to /var/lib/paxfs" in printed, printed)
 
 
-@test(needs=package, limit=1800)
-def a_mount_that_is_not_in_fstab_returns_after_the_removal_of_version_1_0_0(package):
+@test(needs=package, limit=900)
+def a_mount_that_is_not_in_fstab_returns_after_a_removal_that_has_recorded_nothing(package):
     with network(1, package) as (machine,):
         unpack(machine, archive_path())
-        unpack(machine, released_archive(LAST_OF_15), "released")
-        machine.run("released/install && paxfs init && paxfs mount /srv/shared && echo kept >/srv/shared/file")
-        succeeds(machine, "paxfs-uninstall && archive/install && grep kept /srv/shared/file")
+        machine.run("archive/install && paxfs init && paxfs mount /srv/shared && echo kept >/srv/shared/file")
+        machine.run("paxfs-uninstall && rm /var/lib/paxfs/condition-before /var/lib/misc/paxfs-states")
+        succeeds(machine, "archive/install && grep kept /srv/shared/file")

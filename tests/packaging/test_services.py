@@ -5,7 +5,7 @@ import hosts, seeds
 from failover_recipes import code_blocks
 from harness import REPOSITORY, check, run, test, wait_until
 from machines import form_cluster, run_on_all, service
-from packages import network, package
+from packages import as_last_release, network, package
 
 # Copies files repeatedly until /tmp/enough exists. No copy may fail or differ.
 COPY = """
@@ -54,20 +54,6 @@ CONTAINER = """mkdir -p /srv/shared/volume /root/volume && exec unshare --mount 
 mount --bind /srv/shared/volume /root/volume; exec 5>/root/volume/$0; n=0
 until [ -e /tmp/enough ]; do n=$((n + 1)); echo $n >&5; sleep 0.02; done
 seq $n | cmp - /root/volume/$0' $0"""
-PREVIOUS = "e6ee6f5" # version 0.3.0
-
-
-def as_previous_version(package, directory):
-    """Repack @package with the programs, unit and scripts of version 0.3.0."""
-    programs = run(os.path.join(REPOSITORY, "tests/compat/build"), PREVIOUS, timeout=300).output.splitlines()[-1]
-    run("dpkg-deb", "-R", package, directory + "/old")
-    run("bash", "-ec", """cd "$0/old"; cp "$1"/{paxfs,paxfsd,paxfs-holder,mount.paxfs} usr/sbin
-        unit=$(find . -name paxfsd.service); rm DEBIAN/md5sums "${unit%.service}@.service"
-        git -C "$2" show "$3:packaging/paxfsd.service" >"$unit"
-        for script in postinst prerm postrm; do git -C "$2" show "$3:packaging/$script" >DEBIAN/$script; done
-        sed -i 's/^Version: .*/Version: 0.3.0/' DEBIAN/control""", directory, programs, REPOSITORY, PREVIOUS)
-    run("dpkg-deb", "--root-owner-group", "-Znone", "-b", directory + "/old", directory + "/old.deb")
-    return directory + "/old.deb"
 
 
 @test(needs=package, limit=600)
@@ -204,13 +190,13 @@ def custom_units_work_and_a_daemon_without_a_holder_is_left_running(package):
         machine.run("systemctl restart paxfsd && touch /srv/shared/file")
         machine.run("paxfs stop --state /srv/other")
         check(service(machine, "ActiveState") == ["inactive"], "paxfs does not know the unit")
-        # A complete custom unit: as in earlier versions, a restart ends the mount.
+        # A complete custom unit: with KillMode=mixed, a restart ends the mount.
         machine.run("rm -r /etc/systemd/system/paxfsd.service.d && cat >/etc/systemd/system/paxfsd.service <<'END'\n"
                     + OLD_UNIT + "END\nsystemctl daemon-reload && paxfs mount /srv/other /srv/shared && "
                     "kill -9 %s && ls /srv/shared/file && systemctl restart paxfsd && ! mountpoint -q /srv/shared"
                     % "$(pgrep -x paxfsd)")
 
-        # Without paxfs-holder, as in the first versions.
+        # Without paxfs-holder.
         machine.run("paxfs stop --state /srv/other; rm /etc/systemd/system/paxfsd.service; "
                     "mkdir /etc/systemd/system/paxfsd.service.d && printf '[Service]\\nEnvironment=PAXFS_HOLDER=off\\n' "
                     ">/etc/systemd/system/paxfsd.service.d/old.conf && systemctl daemon-reload && paxfs init && "
@@ -225,7 +211,7 @@ def custom_units_work_and_a_daemon_without_a_holder_is_left_running(package):
 def the_daemon_runs_under_the_system_call_filter_of_version_0_3_0(package):
     """An administrator's copy of the unit is not upgraded, and its filter kills the daemon."""
     unit = run("git", "-c", "safe.directory=" + REPOSITORY, "-C", REPOSITORY, "show",
-               PREVIOUS + ":packaging/paxfsd.service").output
+               "e6ee6f5:packaging/paxfsd.service").output
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && cat >/etc/systemd/system/paxfsd.service <<'END'\n" + unit +
                     "END\nsystemctl daemon-reload && paxfs init && paxfs mount /srv/shared && sync -d /srv/shared")
@@ -272,24 +258,22 @@ def systemd_can_use_the_mount_while_the_service_restarts_and_at_boot(package):
 
 
 @test(needs=package, limit=600)
-def a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped(package):
+def a_cluster_of_the_last_release_is_upgraded_under_load_and_a_removed_member_stays_stopped(package):
     with network(2, package) as cluster, tempfile.TemporaryDirectory() as temp:
         first, second = cluster
-        previous = as_previous_version(package, temp)
+        previous = as_last_release(package, temp)
         for machine in cluster:
             machine.put(previous, "old.deb")
         run_on_all(cluster, "dpkg -i old.deb")
         form_cluster(cluster)
         run_on_all(cluster, APP_UNIT.replace("echo A=1 >", "echo A=1 >>"))
         children = [machine.start(CONTAINER, machine.address) for machine in cluster]
-        # A downgrade keeps the mount too. The command of 0.3.0 deadlocks if systemd uses the mount meanwhile.
+        # A downgrade keeps the mount too.
         first.run("dpkg -i paxfs.deb && paxfs config set log-level info && dpkg -i old.deb")
         children += [machine.start(RESTART_APP) for machine in cluster]
         for machine in cluster:
             machine.run("dpkg -i paxfs.deb")
             check_systemd_has_no_mount(machine)
-            fstab = machine.run("cat /etc/fstab").output
-            check(fstab.endswith(" _netdev,nofail,x-systemd.before=remote-fs.target 0 0\n"), fstab)
         finish(cluster, children)
 
         run_on_all(cluster, "systemctl disable --now app")
@@ -305,9 +289,9 @@ def a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays
 
 
 @test(needs=package, limit=600)
-def three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang(package):
+def three_hosts_of_the_last_release_are_upgraded_one_by_one_without_an_error_or_a_hang(package):
     with network(3, package) as cluster, tempfile.TemporaryDirectory() as temp:
-        previous = as_previous_version(package, temp)
+        previous = as_last_release(package, temp)
         for machine in cluster:
             machine.put(previous, "old.deb")
         run_on_all(cluster, "dpkg -i old.deb")
@@ -336,10 +320,10 @@ def three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_h
 
         for machine in cluster:
             await_progress()
-            check(status(machine)["node"]["version"] == "0.3.0", status(machine)["node"])
+            pid = machine.daemon()
             machine.run("dpkg -i paxfs.deb")
-            check(machine.run("paxfs --version").output.split()[1] == status(machine)["node"]["version"] != "0.3.0",
-                  "the previous daemon still runs")
+            check(machine.daemon() not in (0, pid), "the previous daemon still runs")
+            machine.run("cmp /proc/%d/exe /usr/sbin/paxfsd" % machine.daemon())
             check_systemd_has_no_mount(machine)
         await_progress()
         wait_until(lambda: cluster[0].run("paxfs upgrade finish", expect=None).code == 0, 20, "the feature level rises")

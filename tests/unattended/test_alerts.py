@@ -5,11 +5,10 @@ to other networks."""
 import glob, os, re, shlex, tempfile
 
 from failover_recipes import code_blocks
-from harness import REPOSITORY, check, run, test, wait_until
+from harness import check, run, test, wait_until
 from machines import form_cluster, run_on_all
 from packages import network, package
 
-PREVIOUS = "2a15d29c" # version 0.14.1, which has no check
 POSTFIX, EXIM = ["postfix"], ["exim4-config", "exim4-base", "exim4-daemon-light"]
 # Exim's daemon is masked, so that no queue run can make up for a killed delivery.
 INSTALL_MAIL = """set -e
@@ -180,15 +179,9 @@ def the_timer_runs_the_command_of_the_manual_once_even_with_a_full_disk(package)
 
 
 @test(needs=package, limit=600)
-def an_upgrade_enables_the_timer_unless_the_administrator_has_turned_it_off(package):
-    with network(1, package) as (machine,), tempfile.TemporaryDirectory() as temp:
-        run("bash", "-ec", """dpkg-deb -R "$0" old; find old -name 'paxfs-check*' -delete; rm old/DEBIAN/md5sums
-            for script in postinst prerm postrm; do git -C "$1" show "$2:packaging/$script" >old/DEBIAN/$script; done
-            sed -i 's/^Version: .*/Version: 0.14.1/' old/DEBIAN/control
-            dpkg-deb --root-owner-group -Znone -b old old.deb""", package, REPOSITORY, PREVIOUS, cwd=temp)
-        machine.put(temp + "/old.deb", "old.deb")
-        machine.await_boot()
-        machine.run("dpkg -i old.deb && paxfs init && dpkg -i later.deb && " + IS_RUNNING)
+def an_installation_enables_the_timer_unless_the_administrator_has_turned_it_off(package):
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && paxfs init && " + IS_RUNNING + " && dpkg -i later.deb && " + IS_RUNNING)
         machine.reboot()
         machine.run(IS_RUNNING + " && dpkg -r paxfs && " + IS_OFF + " && dpkg -i later.deb && " + IS_RUNNING)
         machine.run("systemctl disable --now paxfs-check.timer && dpkg -i later.deb && " + IS_OFF)
