@@ -36,6 +36,7 @@ BuildRequires:  pkgconfig(lmdb) >= 0.9.24
 Provides:       bundled(lmdb)
 Requires:       fuse3
 Requires:       util-linux
+Requires(pre):  coreutils grep sed
 Requires(post): coreutils gawk grep util-linux
 Requires(preun): coreutils gawk grep
 Requires(postun): gawk grep

@@ -1,11 +1,92 @@
 # Sets up, extends and upgrades a paxfs cluster. docs/AUTOMATION.md has the inventory and the commands.
-- name: Set up paxfs
+- name: Check all hosts before any is changed
   hosts: paxfs
+  tags: [always]
   become: true
   gather_facts: false
   any_errors_fatal: true
   environment: &environment
     PATH: "{{ paxfs_prefix | default('/opt/paxfs') }}/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+  vars:
+    ansible_pipelining: true
+  tasks:
+    - name: Check the feature level of each running daemon
+      ansible.builtin.shell:
+        # A copy from packaging/preinst, because this file must work alone. Change it there.
+        cmd: |
+          floor=16 floor_version=1.1.0
+
+          # Prints /proc/PID for each daemon and holder, except those of containers and those of a user's own programs.
+          processes() {
+              grep -lsxE 'paxfsd|paxfs-holder' /proc/[0-9]*/comm | sed 's,/comm$,,' | while read -r path; do
+                  # shellcheck disable=SC3013 # all shells have -ef
+                  if [ "$path/root" -ef / ] && { [ -O "$path" ] || [ -O "$path/exe" ]; }; then echo "$path"; fi
+              done
+          }
+
+          # Prints the state directory of $process: its argument if that is absolute, or else the place of its lock.
+          state_of() {
+              tr '\0' '\n' <"$process/cmdline" | sed -n '/^--state$/{n;p;}; s/^--state=//p' | grep '^/' && return
+              for fd in "$process"/fd/*; do readlink "$fd"; done | sed -nE 's,/(holder\.)?lock$,,p' | while read -r dir; do
+                  [ ! -e "$dir/config" ] || printf '%s\n' "$dir"
+              done
+          } 2>/dev/null
+
+          # Prints a line unless the daemon of $state may be upgraded. Only its status can tell, because the file "config" has
+          # the next feature level before the cluster rises. A daemon of this version reports the floor, or that it is migrating.
+          print_obstacle() {
+              report=$(timeout 20 paxfs status --json --state "$state" 2>/dev/null </dev/null) || true
+              level=$(printf '%s\n' "$report" | sed -n 's/.*"level": \([0-9][0-9]*\).*/\1/p')
+              case $report in
+              *'"code": "migrating"'*) return ;;
+              *'"membership": '*) ;;
+              *) printf '%s\n' "the daemon of $state does not respond, so its feature level is unknown" && return ;;
+              esac
+              [ "${level:-1}" -ge $floor ] || printf '%s\n' "the daemon of $state runs at feature level ${level:-1}"
+          }
+
+          obstacles() {
+              for process in $(processes); do state_of || true; done | sort -u | while read -r state; do print_obstacle; done
+          }
+
+          check_level() (
+              for process in $(processes); do # an installation from source may be outside PATH
+                  [ ! -O "$process" ] || ! program=$(readlink "$process/exe") || PATH=$PATH:${program%/*}
+              done
+              deadline=$(($(date +%s) + 10)) # for a daemon that is starting or stopping
+              while found=$(obstacles) && echo "$found" | grep -q 'is unknown$' && [ "$(date +%s)" -lt $deadline ]; do
+                  sleep 1
+              done
+              [ -n "$found" ] || return 0
+              sed 's/^/paxfs: /' >&2 <<END
+          nothing was changed, because this version cannot upgrade a running cluster below feature level $floor, and
+          $found
+          Upgrade in one of two ways:
+          - Stop paxfs on all hosts with paxfs stop. Install this version on all hosts, and then run paxfs start on all hosts.
+          - Without a stop: first upgrade all hosts to paxfs $floor_version, and let the feature level rise to $floor with
+            paxfs upgrade finish. Then repeat this installation.
+          For a state directory other than /var/lib/paxfs, add --state DIR to these commands.
+          END
+              ! echo "$found" | grep -q 'is unknown$' ||
+                  echo "paxfs: If the cluster is at feature level $floor, repeat the installation when paxfs status responds." >&2
+              return 1
+          )
+          check_level || ! echo "paxfs: With Ansible, install $floor_version with the playbook of that version. After a stop" \
+              "of all hosts, this playbook installs and starts them with --tags upgrade." >&2
+      register: level
+      changed_when: false
+      failed_when: false  # the failure would print the whole script, so the next task reports it
+
+    - name: Refuse a running cluster whose feature level is too low
+      ansible.builtin.fail: {msg: "{{ level.stderr_lines | default([], true) or level.msg }}"}
+      when: level.rc | default(1) != 0
+
+- name: Set up paxfs
+  hosts: paxfs
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  environment: *environment
   vars:
     ansible_pipelining: true  # keeps the secrets out of temporary files on the hosts
     member_name: "{{ paxfs_name | default(inventory_hostname) }}"
@@ -168,21 +249,11 @@
             msg: A replaced member keeps its role. In the inventory, set paxfs_arbiter={{ (not is_arbiter) | lower }}.
           when: replaces and previous[0].arbiter | default(false) != is_arbiter
 
-        - name: Wait for the feature level of arbiters  # a new cluster reaches it after it has formed
-          ansible.builtin.command: paxfs status --json
-          delegate_to: &manager "{{ manager or inventory_hostname }}"  # Ansible 2.19 needs one even for a skipped task
-          when: is_arbiter
-          register: cluster
-          until: (cluster.stdout | from_json).membership.level | default(0) >= 8
-          retries: *retries
-          changed_when: false
-          failed_when: false
-
         - name: Invite the host
           ansible.builtin.command:
             cmd: paxfs member {{ 'replace ' ~ member_name if replaces else 'add' }} {{ member_name }} --json
                  {{ '--arbiter' if is_arbiter and not replaces else '' }}
-          delegate_to: *manager
+          delegate_to: "{{ manager or inventory_hostname }}"  # Ansible 2.19 needs one even for a skipped task
           register: invitation
           failed_when: false
           no_log: true
@@ -232,7 +303,8 @@
       register: schedule
       changed_when: schedule.rc == 0 and (schedule.stdout | from_json).changed
 
-- name: Start the members whose package was removed  # no other host may stop while they are down
+# No other host may stop while a member is down. A cluster that has stopped entirely needs no such care.
+- name: Start the members whose package was removed, or upgrade a stopped cluster
   hosts: paxfs
   tags: [never, upgrade]
   become: true
@@ -243,6 +315,7 @@
     ansible_pipelining: true
     next_step: start
     is_arbiter: "{{ 'arbiter' in installation.stdout_lines }}"
+    replaces_package: &replaces_package "{{ 'package' in installation.stdout_lines and paxfs_package.endswith('gz') }}"
   tasks:
     - name: Examine the installation
       ansible.builtin.shell: |
@@ -250,8 +323,9 @@
           echo "This host is not a member. First run the playbook without --tags upgrade." >&2
           exit 1
         fi
-        if ! command -v paxfsd >/dev/null ||
-           { [ -e /var/lib/paxfs/was-removed ] && { paxfs status >/dev/null 2>&1; [ $? = 3 ]; }; }; then
+        is_stopped() { ! paxfs status --json --state /var/lib/paxfs 2>/dev/null | grep -q '"membership"'; }
+        if [ -e /var/lib/paxfs/config ] && is_stopped; then echo stopped; fi
+        if ! command -v paxfsd >/dev/null || { [ -e /var/lib/paxfs/was-removed ] && is_stopped; }; then
           echo removed
         elif [ -f /usr/sbin/paxfsd ] && [ ! -L /usr/sbin/paxfsd ]; then
           echo package
@@ -260,12 +334,20 @@
       register: installation
       changed_when: false
 
-    - when: "'removed' in installation.stdout_lines"
+    - name: Note whether all hosts have stopped
+      ansible.builtin.set_fact:
+        all_stopped: "{{ ansible_play_hosts | map('extract', hostvars, ['installation', 'stdout_lines'])
+                         | select('contains', 'stopped') | list | length == groups.paxfs | length }}"
+
+    - when: all_stopped | bool or 'removed' in installation.stdout_lines
       block:
         - block: *install
         - name: Start the daemon, also at each boot  # a purge has disabled it, and has removed its entry in /etc/fstab
           ansible.builtin.shell: systemctl enable paxfsd; paxfs start --state /var/lib/paxfs
         - *mount
+
+    - when: all_stopped | bool
+      block: [*wait]
 
 - name: Upgrade and reboot one host at a time
   hosts: paxfs
@@ -278,12 +360,16 @@
   vars:
     ansible_pipelining: true
     next_step: reboot  # which also replaces a daemon that refuses to restart
-    replaces_package: "{{ 'package' in installation.stdout_lines and paxfs_package.endswith('gz') }}"
+    replaces_package: *replaces_package
     quorum: "{{ (status.stdout | from_json).membership }}"
     is_complete: "{{ status.rc in [0, 1] and quorum.voters_up == quorum.voters and quorum.can_lose > 0
                      and 'member_not_working' not in status.stdout }}"
   tasks:
-    - name: Require that all voters work, and that one may fail  # the installed version may lack --can-stop
+    - name: Skip a cluster that was upgraded while it was stopped
+      ansible.builtin.meta: end_host
+      when: all_stopped | bool
+
+    - name: Require that all voters work, and that one may fail
       ansible.builtin.command: paxfs status --json
       register: status
       until: is_complete
@@ -292,8 +378,7 @@
       failed_when: not is_complete
 
     - name: Wait until the other hosts can spare this one for the change to the archive
-      ansible.builtin.shell: |
-        if paxfs status --help | grep -q can-stop; then paxfs status --can-stop --wait {{ paxfs_wait | default(300) }}; fi
+      ansible.builtin.command: paxfs status --can-stop --wait {{ paxfs_wait | default(300) }}
       when: replaces_package | bool
       changed_when: false
 

@@ -2,6 +2,7 @@
 (machines.py)."""
 import glob, os, shlex, shutil, tempfile
 
+import below_floor
 from harness import REPOSITORY, check, run, test
 from machines import bare_network, service
 from packages import network, package
@@ -103,6 +104,11 @@ def the_rpm_package_is_built_installed_upgraded_and_removed(package):
                                "find /usr/{bin,sbin,lib/systemd,share} -name '*paxfs*'").output
             check(not left, "left behind: %s" % left)
             machine.run("rpm --install --nodeps later.rpm && grep kept /srv/shared/file")
+        with below_floor.hosts(1, package) as (machine,):
+            machine.put(rpm, "paxfs.rpm")
+            below_floor.add_state(machine, "n1")
+            machine.run("paxfs start")
+            below_floor.check_refused(machine, "rpm --install --nodeps paxfs.rpm", "runs at feature level 15")
 
 
 @test(needs=package, limit=600)

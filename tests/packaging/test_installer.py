@@ -1,6 +1,7 @@
 """The static archive: its installation, upgrade and removal, and its independence of the host's libraries."""
 import contextlib, re, shlex
 
+import below_floor
 from harness import check, run, scratch_directory, test, wait_until
 from machines import bare_network, form_cluster, service, writing
 from packages import archive, archive_path, package, unpack
@@ -130,6 +131,15 @@ def the_archive_and_the_package_refuse_each_other_and_their_advice_works(package
             machine.run("grep kept /srv/shared/file && paxfs status")
             machine.run("yes | %s && %s && grep kept /srv/shared/file" % (advice, line))
             check_boot(machine, prefix)
+
+
+@test(needs=package, limit=900)
+def the_archive_and_the_package_refuse_a_running_cluster_below_the_floor(package):
+    with below_floor.hosts(1, package) as (machine,):
+        below_floor.add_state(machine, "n1")
+        machine.run("paxfs mount /srv/shared --update-fstab")
+        for line in "dpkg -i paxfs.deb", "archive/install", "archive/install --replace-package --prefix /opt/paxfs":
+            below_floor.check_refused(machine, line, "/var/lib/paxfs runs at feature level 15")
 
 
 @test(needs=host, limit=600)

@@ -1,0 +1,27 @@
+#!/usr/bin/env python3
+"""Check that packaging/preinst has the floor of base/level.h, and that the playbook has the same check."""
+import pathlib, re, sys, textwrap
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+
+
+def find(pattern: str, path: str) -> str:
+    found = re.search(pattern, (TOP / path).read_text(), re.M | re.S)
+    if not found:
+        sys.exit(f"floor_check.py: {path} no longer matches {pattern}; update the test")
+    return found[1]
+
+
+def main() -> None:
+    floor = "LEVEL_FLOOR"
+    while not floor.isdigit():
+        floor = find(rf"\b{floor} = (\w+)", "base/level.h")
+    if find(r"^floor=(\d+) ", "packaging/preinst") != floor:
+        sys.exit(f"packaging/preinst needs floor={floor}, and the version of that feature level")
+    check = r"(^ *floor=.*?^ *\)$)"
+    if textwrap.dedent(find(check, "packaging/ansible/paxfs.yml")) != find(check, "packaging/preinst"):
+        sys.exit("packaging/ansible/paxfs.yml has an outdated copy of the check in packaging/preinst; copy it again")
+
+
+if __name__ == "__main__":
+    main()
