@@ -2,8 +2,8 @@
 
 #include <fcntl.h>
 
-#include "base/level.h"
 #include "base/limits.h"
+#include "migrate/old_formats.h"
 
 /* A name that is too long is omitted, because apply rejects the command. */
 static void add_name(struct touched *t, int index, uint64_t parent, const char *name, uint32_t size,
@@ -67,8 +67,8 @@ struct touched touched_by(const struct fs_command *c)
     case FS_CLAIM: /* from this slot on, write-behind changes there precede their slots */
         t.inos[0] = t.claimed = c->ino;
         return t;
-    case FS_RAISE_LEVEL: /* dates the root directory of a new cluster */
-        t.inos[0] = c->level >= LEVEL_CONDITIONS ? FS_ROOT_INO : 0;
+    case FS_RAISE_LEVEL: /* may date the root directory (migrate/store/old_rise.h) */
+        t.inos[0] = old_format_has(c->level, PART_ROOT_TIMES) ? FS_ROOT_INO : 0;
         return t;
     case FS_FORGET: /* affects only inodes that no kernel references */
         t.is_barrier = c->ino_count == 0 && !fs_command_asks_sync(c);

@@ -16,6 +16,7 @@ static const uint32_t first_levels[PART_COUNT] = {
 
     [PART_LOCAL_TABLES] = 5,
     [PART_LIGHT_DIGEST] = 14,
+    [PART_ROOT_TIMES] = 15,
 
     [PART_SNAPSHOT_BACKUPS] = 6,
     [PART_FRAMES] = 8,

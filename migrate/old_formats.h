@@ -20,6 +20,7 @@ enum format_part {
     /* The store. */
     PART_LOCAL_TABLES, /* the bodies of large records, and the range sums */
     PART_LIGHT_DIGEST,
+    PART_ROOT_TIMES, /* of a root directory that was never modified */
     /* Backups. */
     PART_SNAPSHOT_BACKUPS,
     PART_FRAMES,

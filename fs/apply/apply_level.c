@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/members.h"
+#include "migrate/store/old_rise.h"
 
 /* ---- the level ---- */
 
@@ -22,30 +23,6 @@ static bool is_ready(const struct apply *a, uint64_t node)
     return false;
 }
 
-/* Below LEVEL_SEVENTH, the end of every epoch has freed its locks. */
-static void record_freed_epochs(struct store *s)
-{
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct member *member = &s->membership.members[i];
-        const struct session *session = session_find(s->sessions, member->node);
-        if (session)
-            member->fences.freed_epoch = session->epoch - !session->is_expired;
-    }
-}
-
-/* Every founder creates the root directory without a time, so that the replicas are equal. Its
- * ctime equals its btime until it is changed (node/members/root_owner.h). */
-static int date_root(struct apply *a)
-{
-    struct inode root;
-    int rc = inode_get(a->s, FS_ROOT_INO, &root);
-    if (rc || root.attr.mtime_ns != 0)
-        return rc;
-    root.attr.btime_ns = root.attr.ctime_ns ? root.attr.ctime_ns : a->time_ns;
-    root.attr.atime_ns = a->time_ns;
-    return apply_put_modified(a, &root);
-}
-
 int apply_raise_level(struct apply *a)
 {
     struct membership *m = &a->s->membership;
@@ -61,12 +38,11 @@ int apply_raise_level(struct apply *a)
         return EAGAIN;
     if (a->c->level > level_known())
         return -EPROTONOSUPPORT;
-    if (m->level < LEVEL_SEVENTH && a->c->level >= LEVEL_SEVENTH)
-        record_freed_epochs(a->s);
-    /* A new cluster starts at LEVEL_FIRST, where no program can have used the stale view. */
-    if (m->level == LEVEL_FIRST && a->c->level >= LEVEL_TWELFTH)
-        m->stale_access = STALE_ACCESS_ROOT;
-    int rc = m->level == LEVEL_FIRST && a->c->level >= LEVEL_CONDITIONS ? date_root(a) : 0;
+    struct inode root;
+    old_rise_convert_membership(a->s, a->c->level);
+    int rc = old_rise_date_root(a->s, a->c->level, a->time_ns, &root);
+    if (rc > 0)
+        rc = apply_put_modified(a, &root);
     if (rc)
         return rc;
     membership_raise_level(m, a->c->level);

@@ -1,12 +1,12 @@
 """A cluster below the floor migrates with a quorum, and a new cluster begins at the program's feature level.
 
 PAXFS_SEED repeats the archives, hosts and steps that the tests of faults choose."""
-import collections, os, random, re, shutil, subprocess, sys, time
+import collections, json, os, random, re, shutil, subprocess, sys, time
 
 import harness, seeds
 from harness import PAXFS, check, note, run, test, wait_until
 from power_cuts import Disk, cut_power
-from releases import COMPAT, LEVEL, check_no_quarantine, extract, level, next_programs
+from releases import COMPAT, LEVEL, check_no_quarantine, extract, level, next_programs, released_programs
 
 LEVEL_1, LEVEL_6, LEVEL_15 = "f9b9dab", "c3310ed5", "7a7c5e63"
 ARCHIVES = LEVEL_1, "748500f", LEVEL_6, "c86b1343", "edefc6f0", LEVEL_15
@@ -165,14 +165,53 @@ def a_new_cluster_begins_at_the_level_of_its_program(c):
     check(os.stat(c.mnt(3)).st_mtime_ns == root.st_mtime_ns, "n3 has another root directory")
 
 
+def init(c, k, count, paxfs=PAXFS, **environment):
+    members = ",".join("n%d=127.0.0.%d:%d" % (n, n, c.port) for n in range(1, count + 1))
+    os.makedirs(c.mnt(k))
+    run(paxfs, "init", "--state", c.state(k), "--name", "n%d" % k, "--cluster", members, "--insecure-plain-text",
+        env=dict(os.environ, **environment))
+
+
 @test(up=False, verify=False)
 def founders_of_different_versions_form_no_cluster(c):
-    members = ",".join("n%d=127.0.0.%d:%d" % (k, k, c.port) for k in (1, 2))
     for k, environment in (1, {}), (2, {"PAXFS_UNFINISHED": "1"}):
-        os.makedirs(c.node(k))
-        run(PAXFS, "init", "--state", c.state(k), "--name", "n%d" % k, "--cluster", members, "--insecure-plain-text",
-            env=dict(os.environ, **environment))
+        init(c, k, 2, **environment)
         launch_and_await(c, k, **environment)
     for k in 1, 2:
         wait_until(lambda k=k: "different versions of paxfs on this host and on n%d" % (3 - k) in
                    reasons(c, k)["not_formed"]["text"], 20, "n%d names the other version" % k)
+
+
+@test(up=False, verify=False)
+def a_founder_of_the_last_release_begins_like_the_others_although_it_is_upgraded_first(c):
+    previous = released_programs(c)
+    for k in HOSTS:
+        init(c, k, 3, previous.paxfs)
+        launch(c, k, os.path.dirname(PAXFS if k == 3 else previous.paxfs))
+    wait_until(lambda: all("event=level level=16 before=1\n" in c.log(k) for k in HOSTS), 60, "all hosts have risen")
+    run(harness.MOUNT, c.state(3), c.mnt(3))
+    check(os.stat(c.mnt(3)).st_mtime > 0, "the root has no time")
+    wait_until(lambda: run(PAXFS, "verify", "--state", c.state(3), expect=None).code == 0, 30, "the replicas are equal")
+    check_no_quarantine(c)
+
+
+@test(up=False)
+def a_member_that_the_last_release_admitted_but_never_ran_is_named_and_can_be_removed(c):
+    previous = released_programs(c)
+    extract(c, LEVEL_15)
+    for k in 1, 3: # without n2, that release does not raise the level
+        launch_and_await(c, k, folder=os.path.dirname(previous.paxfs))
+    c.leader()
+    token = json.loads(previous.command(1, "member", "add", "n4", "--json"))["token"]
+    run(previous.paxfs, "join", token, "--listen", "127.0.0.4:7600", "--state", os.path.join(c.dir, "joined"))
+    for k in 1, 3:
+        previous.command(k, "stop")
+    for k in HOSTS:
+        launch_and_await(c, k)
+    for k in HOSTS:
+        found = wait_until(lambda k=k: "never run: n4" in reasons(c, k)["migrating"]["text"] and
+                           reasons(c, k)["migrating"], 30, "n%d names the member" % k)
+        check("member remove n4" in found["what_to_do"], found)
+    c.member(2, "remove", "n4")
+    c.dev("up", 3)
+    check_whole(c, LEVEL_15)
