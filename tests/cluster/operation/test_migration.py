@@ -1,7 +1,7 @@
 """A cluster below the floor migrates with a quorum, and a new cluster begins at the program's feature level.
 
 PAXFS_SEED repeats the archives, hosts and steps that the tests of faults choose."""
-import collections, json, os, random, re, shutil, subprocess, sys, time
+import collections, json, os, random, re, shutil, signal, subprocess, sys, time
 
 import harness, seeds
 from harness import PAXFS, check, note, run, test, wait_until
@@ -76,14 +76,17 @@ def a_migration_serves_nothing_before_its_quorum_and_an_absent_host_follows(c):
     check_no_quarantine(c)
 
 
-@test(up=False)
+@test(up=False, alone=True)
 def a_migration_waits_for_the_saved_changes_of_a_host_that_starts_last(c):
     extract(c, "748500f") # n3 has saved changes whose calls have returned
+    launch_and_await(c, 3)
+    c.signal(3, signal.SIGSTOP)
     for k in 1, 2:
         launch_and_await(c, k)
     leader = c.leader()
     start = c.status(leader)["slot_decided"]
     wait_until(lambda: level(c, leader) == LEVEL or c.status(leader)["slot_decided"] > start + 15, 20, "the raise is tried")
+    c.signal(3, signal.SIGCONT)
     c.dev("up", 3)
     check_whole(c, "748500f")
 
