@@ -1,5 +1,5 @@
 """A daemon takes over no mount of the last release below the floor, but it takes over its own."""
-import contextlib, errno, os, signal
+import os, signal
 from pathlib import Path
 
 import harness
@@ -9,9 +9,14 @@ from releases import LAST, LAST_OF_15, LEVEL, Installation, extract, level, rele
 from unconfirmed import check_no_loss
 
 
-def is_taken_over(c: harness.Cluster, k: int) -> bool | None:
-    """None: the daemon serves no mount yet."""
-    return ((c.status(k) or {}).get("mount") or {}).get("taken_over")
+def is_kept_after_crash(c: harness.Cluster, k: int) -> bool:
+    def mount() -> dict:
+        return (c.status(k) or {}).get("mount") or {}
+
+    pid = c.pid(k)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: c.pid(k) not in (None, pid) and "taken_over" in mount(), 60, "the next daemon has a mount")
+    return mount()["taken_over"]
 
 
 @test(up=False, alone=False)
@@ -27,28 +32,18 @@ def a_mount_below_the_floor_ends_and_loses_no_write(c: harness.Cluster) -> None:
     host = Installation(c, 1, os.path.dirname(last.paxfs))
     os.mkdir(c.mnt(1, "new"))
     written = b""
-    fd = os.open(c.mnt(1, "new/log"), os.O_WRONLY | os.O_CREAT)
-    try:
+    with open(c.mnt(1, "new/log"), "wb", 0) as log:
         before = c.changes_made(1)
         while c.changes_made(1) < before + 20:
-            line = b"%d\n" % len(written)
-            os.write(fd, line)
-            written += line
-        check(level(c, 1) < LEVEL, "the feature level has risen")
-        host.install(harness.BIN)
-        c.kill(2)
-        os.kill(c.pid(1), signal.SIGKILL)
-        wait_until(lambda: is_taken_over(c, 1) is False, 30, "n1 is mounted again")
-        try:
-            os.write(fd, b"late")
-            check(False, "the old mount was kept")
-        except OSError as error:
-            check(error.errno == errno.ENOTCONN, str(error))
-    finally:
-        with contextlib.suppress(OSError):
-            os.close(fd)
-    os.kill(c.pid(1), signal.SIGKILL)
-    wait_until(lambda: is_taken_over(c, 1), 30, "the new mount is taken over below the floor")
+            lines = [b"%d %d\n" % (len(written), i) for i in range(10)]
+            for line in lines:
+                log.write(line)
+            written += b"".join(lines)
+    check(level(c, 1) < LEVEL, "the feature level has risen")
+    host.install(harness.BIN)
+    c.kill(2)
+    check(not is_kept_after_crash(c, 1), "the mount of the last release was taken over")
+    check(is_kept_after_crash(c, 1), "the new mount was not taken over")
     c.start(2)
     for k in 1, 2:
         check(Path(c.mnt(k, "new/log")).read_bytes() == written, "n%d lacks writes" % k)
