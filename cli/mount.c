@@ -26,7 +26,7 @@
 #include "cli/common/own_state.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/mountpoint.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "base/linux/mountinfo.h"
 #include "base/text/advice.h"
 #include "state/config.h"
@@ -230,7 +230,7 @@ static struct buffered ask_buffered(const char *state_dir)
     int rc = daemon_status(state_dir, &response);
     if (rc < 0)
         return (struct buffered){.is_held =
-                                     asking_found_none(rc) && next_daemon_holder(state_dir) != 0};
+                                     asking_found_none(rc) && holder_lock_owner(state_dir) != 0};
     const msgpack_object *ahead = admin_get(&response.result, "ahead");
     struct buffered b = {.changes = admin_get_u64(ahead, "changes", 0),
                          .is_stopped = admin_get_bool(ahead, "mount_stopped", false)};

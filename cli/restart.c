@@ -120,7 +120,7 @@ static bool restart_with_holder(const char *state_dir, bool *is_mount_kept)
     bool is_service = service_find(state_dir, &service);
     pid_t holder = daemon_holder(pid);
     if (is_service && service_has_old_holder(&service, holder)) {
-        if (service_replace_holder(&service, holder) < 0) {
+        if (service_restart(&service) < 0) {
             complain("restart: the service did not start again; see: systemctl status %s",
                      service.unit);
             return false;

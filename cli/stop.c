@@ -19,7 +19,7 @@
 #include "mount-helper/daemon.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "mount-helper/service.h"
 
 #define STOP_MS   15000 /* the daemon exits within 10 s */
@@ -96,7 +96,7 @@ int command_stop(int argc, char **argv)
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
-    pid_t holder = next_daemon_holder(state_dir);
+    pid_t holder = holder_lock_owner(state_dir);
     /* The service also counts as up while it is in a restart loop, with no daemon running. */
     struct service service;
     bool is_service = service_find(state_dir, &service) && service_is_up(&service);

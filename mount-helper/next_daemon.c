@@ -65,8 +65,3 @@ bool next_daemon_is_broken(pid_t holder)
                  program, cause);
     return cause[0] != '\0';
 }
-
-pid_t next_daemon_holder(const char *state_dir)
-{
-    return holder_lock_owner(state_dir);
-}

@@ -183,7 +183,7 @@ bool service_has_old_holder(const struct service *s, pid_t holder)
     return strstr(program, " (deleted)");
 }
 
-int service_replace_holder(const struct service *s, pid_t)
+int service_restart(const struct service *s)
 {
     return systemctl(s, "restart");
 }

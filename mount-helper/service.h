@@ -29,8 +29,8 @@ int service_stop(const struct service *s);
  * while the daemon serves the mount. */
 bool service_has_old_holder(const struct service *s, pid_t holder);
 /* Replaces such a holder, which also restarts the daemon. May return before the new daemon is
- * ready. Returns 0 or -errno. */
-int service_replace_holder(const struct service *s, pid_t holder);
+ * ready. Returns 0 or -EIO. */
+int service_restart(const struct service *s);
 /* Sets @value to the @property of any @unit. Returns false if systemd does not run, or does not
  * reply within 2 s, as while it waits for a mount. */
 bool service_property(const char *unit, const char *property, char *value, size_t room);

@@ -10,7 +10,7 @@
 #include "base/text/complain.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/holder/displaced.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "base/text/advice.h"
 #include "state/config.h"
 #include "state/fitness.h"
@@ -83,7 +83,7 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
     struct config c;
     char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE], move[CONFIG_MOVE_SIZE];
     char full[FITNESS_FULL_SIZE], cause[COVER_TEXT_SIZE];
-    pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
+    pid_t holder = asking_found_none(rc) ? holder_lock_owner(state_dir) : 0;
     if (asking_found_none(rc) && is_out_of_reach(state_dir, cause))
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon can be reached, because %s", cause);
     else if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)

@@ -22,7 +22,7 @@
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "rpc/render/render.h"
 #include "state/fitness.h"
 
@@ -186,7 +186,7 @@ int starting_report(const char *verb, const char *state_dir, const char *news)
     bool has_status = daemon_status(state_dir, &status) == 0;
     if (!has_status && asking_report_exclusion(state_dir))
         return -EPERM;
-    if (!has_status && daemon_probe(state_dir) == -ENOENT && next_daemon_holder(state_dir) == 0) {
+    if (!has_status && daemon_probe(state_dir) == -ENOENT && holder_lock_owner(state_dir) == 0) {
         complain("%s: the daemon of %s has exited again; see its log, then run %s", verb, state_dir,
                  COMMAND("start"));
         return -ESRCH;

@@ -21,7 +21,7 @@
 #include "mount-helper/daemon.h"
 #include "cli/dev/dev_cluster.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "base/linux/mountinfo.h"
 #include "mount-helper/mountpoint.h"
 #include "cli/common/report.h"
@@ -273,7 +273,7 @@ static int dev_stop(const struct dev_arguments *a)
     if (open_node(a, &c, &n) < 0)
         return EXIT_FAILED;
     pid_t pid = dev_node_pid(&n);
-    if (pid == 0 && next_daemon_holder(n.state) == 0) {
+    if (pid == 0 && holder_lock_owner(n.state) == 0) {
         complain("%s is not running; nothing to stop", n.name);
         return EXIT_FAILED;
     }
@@ -342,7 +342,7 @@ static int delete_cluster(const struct dev_cluster *c)
             complain("%s is still mounted; unmount it: paxfs umount -l %s", n.mnt, n.mnt);
             return -EBUSY;
         }
-        if (daemon_probe(n.state) != -ENOENT || next_daemon_holder(n.state) != 0) {
+        if (daemon_probe(n.state) != -ENOENT || holder_lock_owner(n.state) != 0) {
             complain("%s is still running, so its data was not deleted; stop it and try again",
                      n.name);
             return -EBUSY;

@@ -14,7 +14,7 @@
 #include "base/text/complain.h"
 #include "cli/cluster/joining.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/next_daemon.h"
+#include "mount-helper/holder/holder_lock.h"
 #include "state/config.h"
 #include "state/keyfile.h"
 
@@ -141,7 +141,7 @@ int dev_node_launch(const struct dev_node *n, struct daemon_child *child)
     char error[1024];
     struct daemon_launch launch = launch_of(n);
     child->pid = 0;
-    if (dev_node_pid(n) > 0 || next_daemon_holder(n->state) != 0)
+    if (dev_node_pid(n) > 0 || holder_lock_owner(n->state) != 0)
         return 0;
     int rc = daemon_start(&launch, child, error, sizeof(error));
     if (rc < 0)
@@ -203,7 +203,7 @@ int dev_node_kill(const struct dev_node *n)
         kill(holder, SIGKILL);
     bool is_starting = pid == 0;
     if (is_starting) /* the holder's process group includes a daemon that does not listen yet */
-        pid = next_daemon_holder(n->state);
+        pid = holder_lock_owner(n->state);
     if (pid <= 1 || kill(is_starting ? -pid : pid, SIGKILL) < 0) {
         complain("%s is not running; nothing to kill", n->name);
         return -ESRCH;
@@ -240,7 +240,7 @@ int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
         if (pid > 0)
             kill(pid, SIGTERM);
     }
-    if (next_daemon_holder(n->state) != 0) {
+    if (holder_lock_owner(n->state) != 0) {
         complain("%s has not stopped; to kill it, run: paxfs dev kill %s", n->name, n->name);
         return -EBUSY;
     }

@@ -21,8 +21,9 @@ enum {
  * left unchanged. */
 int holder_lock_take(const char *state_dir);
 
-/* Returns the process ID of the lock's owner, HOLDER_PID_UNKNOWN, or 0 if there is none. The owner
- * must not call this function, which would release its lock. */
+/* Returns the process ID of the lock's owner, HOLDER_PID_UNKNOWN, or 0 if there is none. While no
+ * daemon listens, that holder is starting one, or is about to exit. The owner must not call this
+ * function, which would release its lock. */
 pid_t holder_lock_owner(const char *state_dir);
 
 /* Returns true if the lock has an owner. Waits up to 1 s, in case that holder is exiting. */

@@ -5,10 +5,10 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/fuse/inotify/file_use.h"
 #include "fs/store/read/writers.h"
 #include "node/writebehind/writebehind.h"
+#include "node/host/roster.h"
 
 #define PAUSE_NS (100 * NS_PER_MS) /* between two commands, so that many closes share a slot */
 
@@ -119,7 +119,7 @@ static void submit(struct close_reports *r, struct host *h)
 static bool may_report(const struct host *h)
 {
     return h->driver && h->stop_phase == STOP_NOT && !h->has_left && !h->is_quarantined &&
-           h->membership.level >= LEVEL_FLOOR &&
+           !host_is_migrating(h) &&
            membership_seat(&h->membership, h->config.node_id) < MEMBERS_MAX;
 }
 
