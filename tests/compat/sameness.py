@@ -18,6 +18,10 @@ def defined_names(statement):
             if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
 
 
+def is_test(statement):
+    return any(ast.unparse(decorator).startswith("test(") for decorator in getattr(statement, "decorator_list", []))
+
+
 class Module:
     def __init__(self, path):
         self.definitions = {} # name -> statements
@@ -67,11 +71,13 @@ class Tree:
                 found += self.resolve(self.modules.get(module.imports[node.value.id][0]), node.attr)
         return found
 
-    def text_of(self, test):
-        """The set of the statements of FILE.FUNCTION. A generated test consists of its whole file."""
+    def text_of(self, test, with_other_tests=True):
+        """The set of the statements of FILE.FUNCTION. A generated test consists of its whole file, or without
+        @with_other_tests, of the statements there that are not tests."""
         file, _, function = test.partition("@")[0].partition(".")
         module = self.modules["test_" + file]
-        waiting = self.resolve(module, function) or [(module, statement) for statement in module.statements]
+        waiting = self.resolve(module, function) or [(module, statement) for statement in module.statements
+                                                     if with_other_tests or not is_test(statement)]
         seen = set()
         while waiting:
             module, statement = waiting.pop()

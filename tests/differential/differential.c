@@ -43,7 +43,7 @@ static const struct goal {
 struct board {
     atomic_ulong steps[WORKERS_MAX];
     atomic_uint_least64_t seed[WORKERS_MAX]; /* being done */
-    struct moves *moves;                     /* NULL: ESTALE is not checked */
+    struct moves *moves;                     /* only with --together */
     atomic_ulong successes[OP_COUNT];        /* the steps without an error */
     atomic_ulong refusals;                   /* the steps OP_IO_REFUSED */
     atomic_bool stop;
@@ -58,8 +58,6 @@ struct options {
     bool together;
     bool has_descriptors; /* the sequences are those of descriptors.h */
     uint32_t faults;      /* in each of them */
-    bool has_old_daemons; /* versions before 0.4.0 return ESTALE more often */
-    uint32_t old_hosts;   /* bit mask of the hosts that were given with --old-mount */
     char **files; /* of steps, to be done instead */
 };
 
@@ -68,7 +66,6 @@ static const char usage[] =
     "N] [--steps N] [--seconds S]\n"
     "                    [--workers N] [--descriptors [--faults N]] [FILE...]\n"
     "       differential --together --mount DIR --mount DIR... [--seconds S] [--workers N]\n"
-    "                    [--old-daemons] [--old-mount DIR]...\n"
     "--seed alone: that sequence. FILE: steps, as a failure prints them.\n";
 
 static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, struct board *board,
@@ -267,7 +264,7 @@ static int run(struct options *o)
         mmap(NULL, sizeof *board, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (board == MAP_FAILED)
         return 2;
-    if (o->together && !o->has_old_daemons && !(board->moves = moves_new()))
+    if (o->together && !(board->moves = moves_new()))
         return 2;
     pid_t pids[WORKERS_MAX];
     fflush(stdout);
@@ -286,7 +283,7 @@ static int run(struct options *o)
     if (result == 0 && board->moves)
         moves_print_totals(board->moves);
     if (result == 0 && o->together)
-        result = !together_is_one_tree(&o->world, o->old_hosts);
+        result = !together_is_one_tree(&o->world);
     return result;
 }
 
@@ -298,15 +295,13 @@ static bool parse(int argc, char **argv, struct options *o)
         {"local", required_argument, NULL, 'l'},     {"mount", required_argument, NULL, 'm'},
         {"seed", required_argument, NULL, 's'},      {"steps", required_argument, NULL, 'n'},
         {"seconds", required_argument, NULL, 't'},   {"workers", required_argument, NULL, 'w'},
-        {"together", no_argument, NULL, 'g'},        {"old-daemons", no_argument, NULL, 'o'},
-        {"old-mount", required_argument, NULL, 'M'}, {"descriptors", no_argument, NULL, 'd'},
+        {"together", no_argument, NULL, 'g'},        {"descriptors", no_argument, NULL, 'd'},
         {"faults", required_argument, NULL, 'f'},    {0},
     };
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (c == 'l') {
             o->world.local = optarg;
-        } else if ((c == 'm' || c == 'M') && o->world.hosts < HOSTS_MAX) {
-            o->old_hosts |= (uint32_t)(c == 'M') << o->world.hosts;
+        } else if (c == 'm' && o->world.hosts < HOSTS_MAX) {
             o->world.mounts[o->world.hosts++] = optarg;
         } else if (c == 's') {
             o->seed = strtoull(optarg, NULL, 0);
@@ -323,8 +318,6 @@ static bool parse(int argc, char **argv, struct options *o)
             o->has_descriptors = true;
         } else if (c == 'f') {
             o->faults = (uint32_t)strtoul(optarg, NULL, 0);
-        } else if (c == 'o') {
-            o->has_old_daemons = true;
         } else {
             return false;
         }

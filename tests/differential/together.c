@@ -30,14 +30,11 @@ bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progr
         if (s->op == OP_TREE || s->op == OP_MMAP_READ || s->op == OP_MMAP_WRITE)
             continue;
         world_become(w, s->user);
-        if (moves)
-            is_good = moves_do_step(moves, w, s, &out);
-        else
-            world_do(w, s, SIDE_CLUSTER, &out);
+        is_good = moves_do_step(moves, w, s, &out);
         atomic_fetch_add_explicit(progress, 1, memory_order_relaxed);
         successes[s->op] += out.error == 0;
         is_good &= !is_broken(out.error);
-        if (is_broken(out.error) || (!moves && out.error == ESTALE)) {
+        if (is_broken(out.error)) {
             printf("differential: a concurrent step failed with %s: ", strerrorname_np(out.error));
             step_print(stdout, s);
             printf("\n");
@@ -104,12 +101,9 @@ static void diagnose(const struct world *w)
         print_version(w, host);
 }
 
-bool together_is_one_tree(struct world *w, uint32_t old_hosts)
+bool together_is_one_tree(struct world *w)
 {
     world_become(w, 0);
-    for (uint32_t host = 0; host < w->hosts; host++)
-        if (old_hosts >> host & 1)
-            drop_caches(w->mounts[host]);
     for (uint32_t host = 1; host < w->hosts; host++) {
         if (!are_same(w, 0, host)) {
             diagnose(w);

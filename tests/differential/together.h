@@ -8,12 +8,10 @@
 #include "differential/trial.h"
 
 /* Do the steps of @q; false, and a line printed, when one was told what it must never be.
- * If @moves is NULL, every ESTALE is permitted. @successes counts the steps without an error. */
+ * @successes counts the steps without an error. */
 bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progress,
                   struct moves *moves, atomic_ulong successes[OP_COUNT]);
-/* When all have ended. The hosts in the bit mask @old_hosts run 0.4.0 or 0.5.0, which can
- * leave a wrong directory in the kernel (fs/fuse/cache/renamed_dirs.h), so their caches are dropped
- * first. */
-bool together_is_one_tree(struct world *w, uint32_t old_hosts);
+/* When all have ended. */
+bool together_is_one_tree(struct world *w);
 
 #endif

@@ -19,8 +19,9 @@ def removed(c): pass
 def imports(c): expect()
 def qualifies(c): shared.expect()
 def reads(c): open("RECIPES.md")
+def upgrades(c): expect(), shared.released_programs()
 """
-SHARED = "CODE = 1\ndef expect(): return CODE\n"
+SHARED = "CODE = 1\ndef expect(): return CODE\ndef released_programs(): pass\n"
 
 
 def suite(*arguments, **environment):
@@ -35,8 +36,9 @@ def check_totals(code, totals, may_fail="", **environment):
     assert (found, lines[-1]) == (code, totals), lines
 
 
-last = re.search(r"(?m)^released=\(.* (\w+)\)", (ROOT / "scripts/suite").read_text())[1]
-assert last + " superseded" not in (ROOT / "tests/compat/may-fail").read_text(), "nothing supersedes the last release"
+last = re.search(r"(?m)^last_release=(\w+)", (ROOT / "scripts/suite").read_text())[1]
+listed = set(re.findall(r"(?m)^\w+", (ROOT / "tests/compat/may-fail").read_text()))
+assert listed <= {last}, "tests/compat/may-fail has entries of earlier releases; delete them"
 
 with tempfile.TemporaryDirectory() as tree:
     os.chdir(tree)
@@ -54,6 +56,7 @@ with tempfile.TemporaryDirectory() as tree:
     Path("tests/cluster/shared.py").write_text(SHARED.replace("1", "2") + "def helper(): return 1 # moved\n")
     Path("tests/cluster/test_a.py").write_text(TESTS.replace("def helper(): return 1", "from shared import helper")
                                                .replace("return 1", "return 2").replace("removed", "added"))
+    # `upgrades` has changed too, but it runs an earlier release.
     assert suite("--list") == (0, ["a.edited", "a.removed", "a.imports", "a.qualifies", "a.reads"])
 
     entry = "HEAD internals: a reason\n    a.edited\n"

@@ -72,7 +72,7 @@ def make_tree():
     subprocess.run(["git", "init", "-q"], check=True)
     commit("the last release")
     suite = Path("scripts/suite")
-    suite.write_text(re.sub(r"(?m)^released=\(.*?\)", "released=(%s)" % head(), suite.read_text()))
+    suite.write_text(re.sub(r"(?m)^last_release=\w+", "last_release=" + head(), suite.read_text()))
     for name in "core", "log", "module":
         write("fs/%s.c" % name, "")
     commit("first")

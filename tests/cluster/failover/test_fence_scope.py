@@ -5,7 +5,7 @@ import harness, outages
 from failovers import scene
 from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, lock, open_locked, range_command, read, unlock, write
 from harness import check, run, test, wait_until
-from releases import NINTH, Upgrade, finish
+from releases import Upgrade, finish
 from services import Services
 
 ONE, TWO = "1" * 64, "2" * 64
@@ -329,9 +329,9 @@ def a_loop_device_belongs_to_the_service_that_attached_it(c):
 
 
 @test(up=False)
-def a_podman_container_that_locked_under_version_0_9_is_fenced_after_the_upgrade(c):
+def a_podman_container_that_locked_under_the_last_release_is_fenced_after_the_upgrade(c):
     with Services() as services:
-        upgrade = Upgrade(c, NINTH, "0.9.0")
+        upgrade = Upgrade(c)
         old, new = upgrade.restarted, upgrade.crashed
         container = services.new("libpod_parent/libpod-%s/system.slice/app.service" % ONE).process()
         container.call(write, c.mnt(old, "lock"), ORIGINAL)
@@ -341,7 +341,7 @@ def a_podman_container_that_locked_under_version_0_9_is_fenced_after_the_upgrade
         wait_until(lambda: all(m["connected"] for m in c.status(new)["members"]), 20, "all are connected")
         finish(c, new)
         outages.prepare(c, write_behind=False)
-        outages.crash_daemon(c, old) # the daemon after the next one keeps the rules too
+        outages.crash_daemon(c, old)
         with outages.cut(c, old):
             services.new().process().call(open_locked, c.mnt(new, "lock"))
         check_errno(container, errno.EIO, "a change of the old instance", os.mkdir, c.mnt(old, "late"))

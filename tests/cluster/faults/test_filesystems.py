@@ -5,7 +5,6 @@ import contextlib, fcntl, functools, glob, os, stat, struct, time
 import light_member as light
 from files import MIB
 from harness import PAXFS, TESTS, check, run, test, wait_until
-from releases import FOURTEENTH, released_programs
 from transfers import await_patch, outrun_logs, prepare, write
 
 EXCESS_MAX = 5 * MIB # a write in progress reserves up to 4 MiB before it raises the size
@@ -88,18 +87,14 @@ def a_new_store_on_xfs_keeps_its_capacity(c):
 
 
 @test(nodes=1, up=False)
-def a_store_of_version_0_14_on_xfs_regains_its_capacity(c):
-    """XFS frees the excess when a file is first closed, but keeps it at later closes."""
+def a_store_with_blocks_beyond_its_end_on_xfs_regains_its_capacity(c):
+    """XFS has left such blocks in the stores of version 0.14.1."""
     c.filesystem = "xfs"
-    old = released_programs(c.give_disks(1024 * MIB), FOURTEENTH)
-    old.up()
-    for turn in range(3):
-        old.dev("stop", "n1")
-        old.start(1)
-        write(c.mnt(1, "old%d" % turn), 48)
-    old.dev("stop", "n1")
-    store = os.stat(c.state(1, "store.1", "data.mdb"))
-    check(store.st_blocks * 512 > store.st_size + 16 * MIB, "the old version has left no blocks beyond the end")
+    c.give_disks(1024 * MIB).up()
+    write(c.mnt(1, "old"), 48)
+    c.stop(1)
+    store = c.state(1, "store.1", "data.mdb")
+    run("fallocate", "--keep-size", "--offset", os.path.getsize(store), "--length", 200 * MIB, store)
     c.start(1)
     check_no_excess(c, 1)
     wait_until(lambda: (s := c.status(1)["space"])["capacity"] > 0.95 * s["own_capacity"], 30, "the capacity is back")

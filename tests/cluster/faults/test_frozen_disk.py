@@ -3,7 +3,7 @@ import os, shutil, subprocess
 
 from harness import MOUNT, PAXFS, PAXFSD, check, now, run, test, wait_end, wait_until
 from outages import frozen
-from releases import LEVEL, SIXTH, level, released_programs
+from releases import LEVEL, level, next_programs
 from unconfirmed import read, write
 
 DISK = 1 << 30
@@ -53,16 +53,15 @@ def a_daemon_responds_while_it_removes_the_record_of_a_fault_from_a_frozen_disk(
 
 @test(nodes=1, up=False)
 def a_daemon_responds_while_an_upgrade_waits_for_its_frozen_disk(c):
-    released_programs(c.give_disks(DISK), SIXTH).up()
-    await_founding(c)
+    await_founding(c.give_disks(DISK).up())
     write(c.mnt(1, "file"), b"old") # without files, the feature level would rise immediately
     c.stop(1)
-    c.start(1)
+    next_programs(c).start(1)
     with frozen(c, 1):
         upgrade = subprocess.Popen([PAXFS, "upgrade", "finish", "--state", c.state(1)])
         check_responds(c, 1)
-    check(wait_end(upgrade, 20) == 0 and level(c, 1) == LEVEL, "the upgrade did not finish")
-    check(b"version=%d\n" % LEVEL in read(c.state(1, "config")), "the state directory has the old feature level")
+    check(wait_end(upgrade, 20) == 0 and level(c, 1) == LEVEL + 1, "the upgrade did not finish")
+    check(b"version=%d\n" % (LEVEL + 1) in read(c.state(1, "config")), "the state directory has the old feature level")
 
 
 @test(up=False)

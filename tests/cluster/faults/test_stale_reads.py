@@ -3,9 +3,8 @@ import errno, fcntl, glob, mmap, os, signal, struct, subprocess, sys, time
 from pathlib import Path
 
 import harness
-from harness import BIN, MOUNT, PAXFS, check, run, skip, test, wait_end, wait_until
+from harness import MOUNT, PAXFS, check, run, skip, test, wait_end, wait_until
 from kernels import kernel
-from releases import SIXTH, Installation, released_programs
 from ring import Ring
 from unconfirmed import Call, check_waiting, cut_off_during, fsync, read, write
 
@@ -299,28 +298,6 @@ def a_read_on_a_quarantined_host_waits_through_a_long_outage(c):
             c.start(1)
             c.start(3)
         check(reader.communicate()[0] == b"old", "the read has failed")
-
-
-@test(up=False)
-def version_0_6_refuses_the_fallback_option_and_its_mounts_never_fall_back(c):
-    released = released_programs(c, SIXTH)
-    released.up()
-    old = os.path.dirname(released.paxfs)
-    host = Installation(c, 3, BIN)
-    c.mount_with(3, "fallback=1")
-    write(c.mnt(3, "f"), b"old")
-    host.restart(old)
-    run("umount", c.mnt(3))
-    result = run(MOUNT, c.state(3), c.mnt(3), "-o", "fallback=1", expect=32)
-    check("too old for fallback=" in result.output, str(result))
-    run(MOUNT, c.state(3), c.mnt(3), "-o", "timeo=3,sync")
-    host.restart(BIN)
-    c.check_equal()
-    c.kill(1)
-    c.kill(2)
-    fails(errno.EIO, os.mkdir, c.mnt(3, "private"))
-    await_fallback(c, 3, False)
-    has(stale(c, 3, "f"), b"old")
 
 
 @test()

@@ -2,11 +2,12 @@
 import json, os
 
 import memory
+from archives import Archive
 from backups import Restored, backup
 from files import read
 from harness import PAXFS, check, run, test, wait_until
 from light_member import CHUNK, create, repeating
-from releases import NINTH, released_programs
+from releases import NINTH
 from transfers import await_patch, outrun_logs, prepare
 
 SCAN_STEP = 4096 # LIGHT_SCAN_STEP
@@ -27,38 +28,29 @@ def check_light_digests(state):
     check(members[0]["light_digest"] != members[0]["digest"], "the light digest includes the checksums")
 
 
-def check_store(c, k):
-    c.stop(k)
-    run(PAXFS, "fsck", c.state(k))
-    c.start(k)
-
-
 @test(up=False, limit=240)
 def light_digests_agree_after_scans_under_load(c):
-    released_programs(c, NINTH).up()
-    with open(c.mnt(1, "sparse"), "wb", 0) as f:
-        for index in range(2 * SCAN_STEP):
-            os.pwrite(f.fileno(), b"x", index * CHUNK)
-    for k in 1, 2, 3:
-        check_store(c, k)
-    members = wait_until(lambda: verify(c.state(1)), 30, "the members answer")
-    check(all(m.keys() == {"name", "digest"} for m in members), "an older level reports %s" % members)
-
+    """Version 0.9.0 kept no light digest. Its file `sparse` has one byte in each chunk of two steps of the scan."""
     def change_both_ends():
         with open(c.mnt(1, "sparse"), "r+b", 0) as f:
             for index in 0, 2 * SCAN_STEP - 1:
                 os.pwrite(f.fileno(), os.urandom(9), index * CHUNK)
-    run(PAXFS, "snapshot", "create", "before", "--state", c.state(1))
+
+    Archive(c, "chunks", NINTH)
+    for k in 1, 2, 3:
+        run(PAXFS, "fsck", c.state(k))
+    c.dev("up", 3)
     with repeating(change_both_ends, lambda: run(memory.FSX, c.mnt(1), "--seconds", 1)):
-        wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 30,
-                   "the feature level is raised")
+        run(PAXFS, "snapshot", "create", "before", "--state", c.state(1))
         check_light_digests(c.state(1))
         run(PAXFS, "compact", "--state", c.state(2))
         c.kill(3)
         c.start(3)
         c.add()
         check_light_digests(c.state(1))
-    check_store(c, 2)
+    c.stop(2)
+    run(PAXFS, "fsck", c.state(2))
+    c.start(2)
 
 
 @test(up=False)

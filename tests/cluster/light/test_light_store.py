@@ -3,6 +3,7 @@ import contextlib, ctypes, errno, os, re, shutil, struct, subprocess, time
 
 import outages, trees
 import light_member as light
+from archives import Archive
 from corruption import (DECISION_S, STORE_EDIT, check_not_set_aside, corrupt_checkpoint, environment, flip_all,
                         up_with_file)
 from files import errno_of
@@ -11,7 +12,7 @@ from light_hosts import restart_daemon
 from light_member import CHUNK, LIGHT, MIB, VOTERS, await_log, await_verdict, check_read, check_store, create
 from outages import paxfs
 from rejoining import member
-from releases import NINTH, released_programs
+from releases import NINTH
 from snapshots import snapshot
 
 
@@ -108,19 +109,18 @@ def corrupt_only_copy(c):
 
 @test(nodes=1, up=False, verify=False)
 def a_light_member_is_not_compared_with_an_incomplete_scan(c):
-    released_programs(c, NINTH).up()
-    data = create(c, "file", MIB)
-    c.stop(1)
-    c.start(1)
-    corrupt_only_copy(c) # this pauses the scan, but does not prevent a transfer
-    paxfs(c, 1, "upgrade", "finish")
+    """Version 0.9.0 kept no light digest. The corrupt chunk pauses the scan, but does not prevent a transfer."""
+    a = Archive(c, "single", NINTH)
+    flip_all(environment(c, 1), bytes.fromhex(a.reports["chunk"]), 7)
+    a.up()
+    data = trees.read(c.mnt(1, "large"))
     light.join(c)
     c.start(LIGHT)
     for k in 1, LIGHT:
         await_verdict(c, k, "not_compared", 1)
         check("light member: not compared" in paxfs(c, k, "verify", expect=1).output, "verify gives no reason")
         check("event=digest_differs" not in c.log(k) and "event=quarantine" not in c.log(k), "n%d has compared" % k)
-    check_read(c, "file", data)
+    check_read(c, "large", data)
 
 
 @test(nodes=1, up=False, verify=False)

@@ -7,7 +7,6 @@ from corruption import environment, flip_all
 from harness import check, run, test, wait_until
 from inotify import ATTRIB, Watch
 from light_member import CHUNK, LIGHT, MIB, await_log, check_read, check_store, counting, create
-from releases import NINTH, released_programs
 from snapshots import snapshot
 from transfers import sizes
 from writers import Load
@@ -204,22 +203,6 @@ def a_transfer_that_does_not_fit_succeeds_once_there_is_space(c):
     create(c, "meanwhile", MIB)
     os.unlink(c.state(LIGHT, "filler"))
     check_completion(c, data, before + 1)
-
-
-@test(up=False)
-def light_members_are_refused_until_the_feature_level_has_them(c):
-    released_programs(c, NINTH).up()
-    data = create(c, "file", MIB)
-    for k in light.VOTERS:
-        c.stop(k)
-        c.start(k)
-    done = c.member(1, "add", "n4", "--light", expect=1)
-    check("needs feature level 14" in done.output and "paxfs upgrade" in done.output, "no clear refusal: %s" % done)
-    check("n4" not in c.member(1, "ls").output, "there is an invitation")
-    wait_until(lambda: outages.paxfs(c, 1, "upgrade", "finish", expect=None).code == 0, 10, "the level is raised")
-    light.join(c)
-    c.start(LIGHT)
-    check_store(c, "file", data)
 
 
 @test(up=False, verify=False)

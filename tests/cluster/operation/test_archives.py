@@ -1,16 +1,13 @@
-"""The records that released versions have stored keep their meaning. tests/compat/records.py writes the archives.
-
-The clocks of the daemons are set back to the time of the archive, so that its age has no effect."""
-import errno, json, os, re, struct, sys, time
+"""The records that released versions have stored keep their meaning. tests/compat/records.py writes the archives."""
+import errno, json, os, re
 from unittest import mock
 
 import harness, light_member, outages, trees
 from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, INCIDENTS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, MARKS_LEVEL,
-                      OVERDUE_HOURS, PLACE, PORT, report)
+                      OVERDUE_HOURS, PLACE, PORT, Archive, check_same, report)
 from backups import Restored
-from clocks import HOUR
 from early_changes import OLD, refused_paths
-from harness import PAXFS, check, compile_preload, run, test, wait_until
+from harness import PAXFS, check, run, test, wait_until
 from inotify import CLOSE_WRITE, Watch
 from joining import join
 from kernels import kernel
@@ -18,7 +15,7 @@ from light_member import CHUNK, LIGHT
 from outages import paxfs
 from page_cache import is_cached
 from releases import (COMPAT, ELEVENTH, FIFTEENTH, FOURTEENTH, LAST, LAST_OF_14, LAST_OF_15, SIXTEENTH, THIRTEENTH,
-                      TWELFTH, check_no_quarantine, extract, finish, level)
+                      TWELFTH, check_no_quarantine, finish, level)
 from state_copies import life
 from volumes import Service, data, files, write
 
@@ -26,84 +23,15 @@ from volumes import Service, data, files, write
 RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH, 15: FIFTEENTH, 16: SIXTEENTH}
 
 
-def archive_name(kind: str, old_level: int, commit: str = "") -> str:
+def open_archive(c: harness.Cluster, kind: str, old_level: int, commit: str) -> Archive:
     """@commit selects another release of that feature level."""
-    return os.path.join(kind, commit or RELEASES[old_level])
-
-
-def differences(old: object, new: object, path: str, ignored: tuple[str, ...]) -> list[str]:
-    """Compares two JSON values. @new may have further keys."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        return [found for key in old if key not in ignored
-                for found in differences(old[key], new.get(key, "no key"), path + "." + key, ignored)]
-    if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        return [found for i in range(len(old)) for found in differences(old[i], new[i], "%s[%d]" % (path, i), ignored)]
-    return [] if old == new else ["%s was %r, but is %r" % (path, old, new)]
-
-
-def check_same(old: object, new: object, what: str, *ignored: str) -> None:
-    found = differences(old, new, what, ignored)
-    check(not found, "\n".join(found))
+    a = Archive(c, kind, commit or RELEASES[old_level])
+    check(a.level == old_level, "the archive has a different feature level")
+    return a
 
 
 def pick(entries: list[dict], *keys: str) -> list[dict]:
     return [{key: entry[key] for key in keys if key in entry} for entry in entries]
-
-
-class Archive:
-    """An extracted cluster, and the reports of its release."""
-
-    def __init__(self, c: harness.Cluster, kind: str, old_level: int, commit: str) -> None:
-        self.c, self.level = c, old_level
-        extract(c, archive_name(kind, old_level, commit))
-        c.port = PORT
-        for k in c.numbers():
-            os.mkdir(c.mnt(k))
-        self.reports = json.loads(trees.read(os.path.join(c.dir, "reports.json")))
-        self.status = self.reports["status"]
-        check(self.status["membership"]["level"] == old_level, "the archive has a different feature level")
-
-        library, self.clock = os.path.join(c.dir, "settable_clock.so"), os.path.join(c.dir, "clock")
-        compile_preload(library)
-        self.offset_s = os.stat(os.path.join(c.dir, "reports.json")).st_mtime + 10 - time.time()
-        trees.write(self.clock, struct.pack("dd", self.offset_s, 0))
-        c.environment = lambda: dict(os.environ, LD_PRELOAD=library, PAXFS_TEST_CLOCK=self.clock)
-
-    def set_age(self, hours: int) -> None:
-        with open(self.clock, "r+b") as f:
-            f.write(struct.pack("dd", self.offset_s + hours * HOUR, -hours * HOUR))
-
-    def start_daemon(self, k: int) -> dict:
-        """Waits for neither a quorum nor a mount. Returns the status."""
-        light_member.start_daemon(self.c, k)
-        return wait_until(lambda: self.status_if_accepted(k), 20, "n%d runs" % k)
-
-    def status_if_accepted(self, k: int) -> dict | None:
-        check("event=copied" not in self.c.log(k), "the current state directory of n%d was refused" % k)
-        return self.c.status(k)
-
-    def join(self, k: int) -> None:
-        """Starts a host and mounts it, once it has a quorum."""
-        self.start_daemon(k)
-
-        def participates() -> bool:
-            statuses = {n: self.status_if_accepted(n) for n in self.c.numbers()}
-            return bool(statuses[k] and statuses[k]["participating"])
-        wait_until(participates, 30, "n%d has a quorum" % k)
-        self.c.start(k)
-
-    def check_report(self, k: int, command: str, *ignored: str) -> None:
-        check_same(self.reports[command], report(self.c, k, command), "n%d: %s" % (k, command), *ignored)
-
-    def check_files(self, k: int) -> None:
-        found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), self.c.mnt(k)).output
-        differing = set(found.splitlines()) ^ set(self.reports["manifest"].splitlines())
-        check(not differing, "n%d has missing or extra entries:\n%s" % (k, "\n".join(sorted(differing)[:20])))
-
-    def run_in_place(self, *command: object) -> None:
-        """Runs a command that sees the cluster at its original path."""
-        script = 'mount -t tmpfs tmpfs /run; mkdir "$0"; mount -c --bind . "$0"; "$@"'
-        run("unshare", "--mount", "sh", "-ec", script, PLACE, *command, cwd=self.c.dir)
 
 
 # ---- the files of each host
@@ -364,7 +292,7 @@ def check_no_store_was_replaced(c: harness.Cluster) -> None:
 # ---- the tests
 
 def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
-    a = Archive(c, "records", old_level, commit)
+    a = open_archive(c, "records", old_level, commit)
     check_stopped_hosts(a)
     check_checkpoint(a)
     check_copy_is_refused(a)
@@ -404,7 +332,7 @@ def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
 
 def open_arbiter(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     """n2 gets the changes that it has missed, including its own fence, from the log of the arbiter."""
-    a = Archive(c, "arbiter", old_level, commit)
+    a = open_archive(c, "arbiter", old_level, commit)
     check_stopped_hosts(a)
     check_members(a, a.start_daemon(1))
     c.stop(1)
@@ -422,7 +350,7 @@ def open_arbiter(c: harness.Cluster, old_level: int, commit: str = "") -> None:
 
 def open_late_changes(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     """n5 applies the late changes of n1 from the logs. n2 has saved early changes, whose mount has ended."""
-    a = Archive(c, "late", old_level, commit)
+    a = open_archive(c, "late", old_level, commit)
     check_stopped_hosts(a)
     for k in 1, 3:
         a.start_daemon(k)
@@ -556,7 +484,7 @@ def the_finished_feature_level_has_archives_and_tests_that_open_them(c: harness.
     for kind, file, ending in (("", "compat", "opens_intact"),
                                ("records", "archives", "keeps_the_meaning_of_its_records"),
                                ("arbiter", "archives", "with_an_arbiter_opens_intact")):
-        path = os.path.join(COMPAT, archive_name(kind, finished) + ".tar.zst")
+        path = os.path.join(COMPAT, kind, RELEASES[finished] + ".tar.zst")
         check(os.path.exists(path), "feature level %d lacks the archive %s%s" % (finished, path, remedy))
         name = "%s.data_stored_by_version_%s_%s_%s" % (file, major, minor, ending)
         check(name in harness.TESTS, "no test opens %s; add %s" % (path, name))

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness, light_member
 from files import MIB
 from harness import check, run, test, wait_until
-from releases import LAST_OF_14, LAST_OF_15, LEVEL, finish, level, released_programs
+from releases import LEVEL, finish, level
 
 BLOCKED = 3 # it is restarted last, so it does not lead
 DISK_SIZE = 2048 * MIB # a small disk has no room for write-behind
@@ -72,7 +72,6 @@ def check_unwritable_file(c, protect, name, error):
     """In a filesystem without files, the leader begins the rise immediately."""
     c.give_disk(BLOCKED, DISK_SIZE)
     c.up()
-    wait_until(lambda: all(level(c, k) == LEVEL for k in c.numbers()), 20, "the current feature level")
     with protect(c.state(BLOCKED, name)):
         for k in c.numbers():
             upgrade(c, k)
@@ -101,7 +100,6 @@ def up_and_upgraded(c):
     """The file delays the automatic rise by a minute."""
     c.give_disk(BLOCKED, DISK_SIZE)
     c.up()
-    wait_until(lambda: all(level(c, k) == LEVEL for k in c.numbers()), 20, "the current feature level")
     open(c.mnt(1, "file"), "w").close()
     for k in c.numbers():
         upgrade(c, k)
@@ -144,21 +142,3 @@ def a_light_member_finishes_the_upgrade_beside_a_claim(c: harness.Cluster) -> No
     await_connections(c)
     wait_until(lambda: "is finished" in finish(c, light_member.LIGHT, expect=None), 30, "the rise")
     await_level(c, LEVEL + 1)
-
-
-@test(up=False, limit=240)
-def a_host_of_version_1_0_0_that_cannot_promise_delays_only_the_rise(c: harness.Cluster) -> None:
-    """`upgrade finish` would ask for the current feature level, so the automatic rise must choose level 15."""
-    older, newer = released_programs(c, LAST_OF_14), released_programs(c, LAST_OF_15)
-    c.give_disk(BLOCKED, DISK_SIZE)
-    older.up()
-    wait_until(lambda: all(level(c, k) == 14 for k in c.numbers()), 20, "feature level 14")
-    with immutable(c.state(BLOCKED, "config")):
-        for k in c.numbers():
-            c.stop(k)
-            (newer if k == BLOCKED else c).start(k)
-        wait_until(lambda: "event=level_not_noted level=15" in c.log(BLOCKED), 20, "the automatic rise has begun")
-        await_connections(c)
-        beside_a_writer(c, 2, lambda: time.sleep(5))
-        check([level(c, k) for k in c.numbers()] == [14] * 3, "the level has risen without a promise")
-    await_level(c, 15)

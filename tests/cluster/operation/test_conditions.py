@@ -1,4 +1,4 @@
-"""Administrative commands carry their conditions (feature level 15), and take no host name for a member."""
+"""Administrative commands carry their conditions, and take no host name for a member."""
 import json, os
 
 from clocks import wrong_clock
@@ -8,11 +8,6 @@ from late_requests import run_late
 from snapshots import snapshot_names
 
 UNFINISHED = "replacement_unfinished"
-
-
-def up(c):
-    c.up()
-    wait_until(lambda: all(c.status(k)["membership"]["level"] >= 15 for k in c.numbers()), 20, "feature level 15")
 
 
 def paxfs(c, k, line, **options):
@@ -45,9 +40,8 @@ def replace_third(c, k):
     return json.loads(paxfs(c, k, "member replace n3 n3 --json"))["token"]
 
 
-@test(nodes=2, up=False)
+@test(nodes=2)
 def a_late_deletion_spares_a_new_snapshot_of_the_same_name(c):
-    up(c)
     paxfs(c, 1, "snapshot create nightly")
     run_late(c, "snapshot delete nightly", b"snapshot_change",
              lambda: [paxfs(c, 2, "snapshot %s nightly" % verb) for verb in ("delete", "create")])
@@ -56,9 +50,8 @@ def a_late_deletion_spares_a_new_snapshot_of_the_same_name(c):
     check(snapshot_names(c, 2) == [], "the snapshot was not deleted")
 
 
-@test(nodes=2, up=False)
+@test(nodes=2)
 def only_one_of_two_equal_commands_reports_a_change(c):
-    up(c)
     c.await_ahead(1)
     os.mkdir(c.mnt(1, "dir"))
     paxfs(c, 1, "config set stale-access root")
@@ -83,7 +76,7 @@ def a_replacement_is_one_step_and_is_degraded_until_the_host_joins(c):
         check(c.role("n3", 2) == "voter", "n3 was removed before its invitation")
         return replace_third(c, 2)
 
-    up(c)
+    c.up()
     address, = (m["address"] for m in c.status(1)["members"] if m["name"] == "n3")
     kill_third(c)
     token, second = run_late(c, "member replace n3 n3 --json", b"member_add", meanwhile)
@@ -109,7 +102,7 @@ def a_replacement_outlasts_its_token_until_it_is_cancelled(c):
         check("token has expired" in paxfs(c, 1, "member ls"), "the expiry is not shown")
         check(unfinished(c, 1) == ["n3"], "the replacement was forgotten")
 
-    up(c.with_arbiter())
+    c.with_arbiter().up()
     kill_third(c)
     token = replace_third(c, 1)
     restart_on_day(2)
@@ -154,7 +147,7 @@ def a_removal_can_be_repeated_although_a_host_has_that_name(c):
         add_learner(c, name)
         paxfs(c, 1, "member remove " + name)
 
-    up(c)
+    c.up()
     move_third_to_web3(c)
     join_and_remove("other")
     paxfs(c, 1, "member remove web3", expect=1)
@@ -168,7 +161,7 @@ def a_removal_can_be_repeated_although_a_host_has_that_name(c):
 
 @test(up=False, verify=False)
 def a_restarted_arbiter_reports_an_unfinished_replacement(c):
-    up(c.with_arbiter())
+    c.with_arbiter().up()
     add_learner(c, "n4")
     paxfs(c, 1, "member replace n4 n4")
     wait_until(lambda: unfinished(c, 3) == ["n4"], 20, "the arbiter reports it")

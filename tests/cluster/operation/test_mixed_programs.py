@@ -3,12 +3,10 @@ import errno, fcntl, json, os, re
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from csi_driver import Driver
 from files import read
 from harness import PAXFS, check, run, test, wait_until
-from releases import (FIFTH, FOURTEENTH, LAST, LAST_OF_14, LAST_OF_15, NINTH, extract, released_programs,
-                      up_at_level_14, up_with_old_host)
-from volumes import QUOTAS_MAX, data, equal, write
+from releases import released_programs, up_with_old_host
+from volumes import data, equal, write
 
 
 class Commands:
@@ -115,18 +113,16 @@ def check_locks_and_fences(c, one, two):
 
 
 def check_without_quorum(c, program):
-    """Returns the output of each command."""
     def attempt(line):
         output = run(program, *line.split(), "--state", c.state(1), expect=2 if line == "status" else 1).output
         check_cause(line + ": " + output, "quorum|majority")
-        return line, output
 
     c.kill(2)
     c.kill(3)
     wait_until(lambda: "no_leader" in outages.reasons(c, 1), 20, "n1 has no quorum")
     lines = "status", "snapshot create late", "fence n2", "config set lock-timeout 20", "ahead on", "member add n4"
     with ThreadPoolExecutor(len(lines)) as pool:
-        return dict(pool.map(attempt, lines))
+        list(pool.map(attempt, lines))
 
 
 def check_with_quorum(c, program):
@@ -136,90 +132,14 @@ def check_with_quorum(c, program):
 
 @test(up=False, verify=False)
 def the_commands_of_the_last_release_work_with_the_current_daemon(c):
-    program = up_with_old_host(c, LAST, 16).paxfs # after a rise, no older program opens the state directory
+    program = up_with_old_host(c).paxfs # after a rise, no older program opens the state directory
     check_with_quorum(c, program)
     check_without_quorum(c, program)
 
 
 @test(up=False, verify=False)
 def the_current_commands_work_with_a_daemon_of_the_last_release(c):
-    released_programs(c, LAST).up()
+    released_programs(c).up()
     check_with_quorum(c, PAXFS)
     check_without_quorum(c, PAXFS)
 
-
-@test(up=False, verify=False)
-def the_commands_of_version_1_0_0_work_with_the_current_daemon(c):
-    program = up_with_old_host(c, LAST_OF_15, 15).paxfs
-    check_with_quorum(c, program)
-    check_without_quorum(c, program)
-
-
-@test(up=False, verify=False)
-def the_current_commands_work_with_a_daemon_of_version_1_0_0(c):
-    released_programs(c, LAST_OF_15).up()
-    check_with_quorum(c, PAXFS)
-    check_without_quorum(c, PAXFS)
-
-
-@test(up=False, verify=False)
-def the_commands_of_version_0_14_2_work_with_the_current_daemon(c):
-    program = up_at_level_14(c).paxfs
-    check_with_quorum(c, program)
-    check_without_quorum(c, program)
-
-
-@test(up=False, verify=False)
-def the_current_commands_work_with_a_daemon_of_version_0_14_2(c):
-    released_programs(c, LAST_OF_14).up()
-    check_with_quorum(c, PAXFS)
-    check_without_quorum(c, PAXFS)
-
-
-@test(up=False, verify=False)
-def the_commands_of_version_0_14_work_with_the_current_daemon(c):
-    up_at_level_14(c)
-    program = released_programs(c, FOURTEENTH).paxfs
-    check_with_quorum(c, program)
-    check_without_quorum(c, program)
-
-
-@test(up=False, verify=False)
-def the_current_commands_work_with_a_daemon_of_version_0_14(c):
-    released_programs(c, FOURTEENTH).up()
-    check_with_quorum(c, PAXFS)
-    output = check_without_quorum(c, PAXFS)["ahead on"]
-    # code_of_release() must return ADMIN_UNDECIDED. A refusal would be followed by a second error about the quorum.
-    check_cause(output, "may still take effect")
-    check(output.splitlines()[1:] == ["paxfs: add --state %s to the commands that you run on this host" % c.state(1)],
-          "the timeout was treated as a refusal, or the state directory is not named: " + output)
-
-
-# The other results of code_of_release() in rpc/admin_client.c
-
-@test(nodes=1, up=False)
-def the_quota_limit_of_a_released_daemon_is_recognized(c):
-    def add_quota(number):
-        os.mkdir(c.mnt(1, str(number)))
-        run(PAXFS, "quota", "set", c.mnt(1, str(number)))
-
-    released_programs(c, FOURTEENTH).up()
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(add_quota, range(QUOTAS_MAX)))
-    with Driver(c, 1) as driver:
-        driver.create("v", expect="RESOURCE_EXHAUSTED")
-
-
-@test(up=False)
-def the_low_feature_level_of_a_released_daemon_is_recognized(c):
-    programs = released_programs(c, FOURTEENTH)
-    extract(c, FIFTH) # volumes need the quotas of feature level 6
-    programs.dev("up", 3)
-    with Driver(c, 1) as driver:
-        driver.create("v", expect="FAILED_PRECONDITION")
-
-
-@test(nodes=1, up=False)
-def a_request_that_a_released_daemon_lacks_names_the_remedy(c):
-    released_programs(c, NINTH).up()
-    Commands(c, PAXFS).fails("member add n2 --light", "unknown method.*installed version")

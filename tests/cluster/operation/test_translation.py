@@ -2,10 +2,9 @@
 import contextlib, ctypes, json, os, re, select
 
 from cloud import Cloud
-from harness import BIN, check, run, wait_until
+from harness import check, run, wait_until
 from host_clusters import await_fine, host_test, root_of
 from hosts import joining_lines
-from releases import FOURTEENTH, released_programs
 
 PUBLIC = ["192.0.2.%d:7600" % k for k in (1, 2, 3)]
 
@@ -482,44 +481,3 @@ def an_arbiter_and_a_light_member_join_and_move(c):
             host.run("paxfs restart")
             wait_until(lambda: host.status()["health"] == "fine", 60, "the host is fine")
         check_file(light)
-
-
-@host_test
-def version_0_14_works_with_translated_hosts_but_cannot_be_one(c):
-    released = os.path.dirname(released_programs(c, FOURTEENTH).paxfs)
-    with Cloud(c, 3) as cloud:
-        first, second, third = hosts = cloud.hosts
-        for host in first, third:
-            run("cp", "-rLT", released, root_of(host) + "/opt/released")
-
-        def install(host, programs):
-            host.run("ln -sf %s/* /usr/sbin/" % programs)
-        cloud.place(first, "192.0.2.1", "192.0.2.1")
-        install(first, "/opt/released")
-        for k, line in enumerate(joining_lines(first.run("paxfs init").output), 2):
-            hosts[k - 1].run("%s --advertise 192.0.2.%d" % (line, k))
-        mount(hosts)
-        await_fine(hosts)
-        write(third)
-        check_file(first)
-        check_doctor(third)
-
-        install(first, BIN)
-        output = first.run("paxfs member set-addr n1 --advertise 192.0.2.11", expect=1).output
-        check("paxfs restart" in output and addresses(first) == PUBLIC, output)
-
-        third.run("paxfs stop")
-        install(third, "/opt/released")
-        third.run("paxfs fsck /var/lib/paxfs")
-        output = third.run("paxfs start", expect=1).output
-        check("cannot listen on " + PUBLIC[2] in output, output)
-        install(third, BIN)
-        third.run("paxfs start")
-        await_fine(hosts)
-
-        cloud.place(third, third.address, third.address)
-        third.run("paxfs member set-addr n3 10.3.0.2:7600 && paxfs stop")
-        install(third, "/opt/released")
-        third.run("paxfs start")
-        await_fine(hosts)
-        check_file(third)

@@ -3,7 +3,6 @@ import contextlib, mmap, os, re, sqlite3, time
 
 from harness import PAXFS, check, note, now, run, test, wait_until
 from inotify import DELETE_SELF, MODIFY, Watch, await_active, notify
-from releases import level, up_at_level_14
 from reports import metric
 from watch_command import Watcher
 
@@ -74,11 +73,6 @@ def the_inserts_of_sqlite_share_transactions(c):
     check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
 
 
-def up(c):
-    c.up()
-    wait_until(lambda: all(level(c, k) >= 15 for k in HOSTS), 20, "feature level 15")
-
-
 def publish(temporary, path):
     """Without fsync, which waits for the store if the disk is slow (fs/writebehind/early_sync.h)."""
     with open(temporary, "wb", buffering=0) as f:
@@ -86,9 +80,8 @@ def publish(temporary, path):
     os.rename(temporary, path)
 
 
-@test(up=False)
+@test()
 def replacements_by_rename_and_mail_deliveries_share_transactions(c):
-    up(c)
     def replace(i):
         publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
 
@@ -107,9 +100,8 @@ def replacements_by_rename_and_mail_deliveries_share_transactions(c):
     check(len(os.listdir(c.mnt(3, "d", "new"))) == 100, "mails are missing")
 
 
-@test(up=False)
+@test()
 def a_write_on_any_host_gets_the_space_of_a_removal_in_a_series(c):
-    up(c)
     os.makedirs(c.mnt(2, "quota", "other"))
     run(PAXFS, "quota", "set", c.mnt(2, "quota"), "--bytes", "3M")
     for number, (k, pause_s) in enumerate([(2, 0), (3, 0), (2, 1.5), (3, 2.5)]):
@@ -156,16 +148,9 @@ def check_df_beside_replacements(c, size, ways):
     check(not late, "df shows the space only after a batch: %s" % late)
 
 
-@test(up=False)
+@test()
 def df_shows_the_space_of_a_large_file_during_a_series_of_removals(c):
-    up(c)
     check_df_beside_replacements(c, 2 << 20, ["unlink", "truncate", "close"])
-
-
-@test(up=False)
-def no_removal_waits_for_a_batch_at_level_14(c):
-    up_at_level_14(c)
-    check_df_beside_replacements(c, 60 << 10, ["unlink"])
 
 
 @test()
@@ -307,9 +292,8 @@ def inotify_reports_a_write_without_the_wait(c):
         check_prompt(c, lambda n: log.write(b"x"), lambda n: watch.expect((MODIFY, "")), "there is an event")
 
 
-@test(up=False)
+@test()
 def a_removal_in_a_series_reaches_a_kernel_that_holds_the_file_without_the_wait(c):
-    up(c)
     os.mkdir(c.mnt(2, "d"))
     for n in range(6):
         os.mknod(c.mnt(2, "d", str(n)))

@@ -1,4 +1,4 @@
-"""Watched folders: IN_CLOSE_WRITE for the files that another host has written (feature level 15)."""
+"""Watched folders: IN_CLOSE_WRITE for the files that another host has written."""
 import contextlib, errno, fcntl, io, mmap, os, random, shutil, signal, subprocess, wave
 
 import light_member, outages, releases, streams, transfers, watchers
@@ -9,14 +9,13 @@ from kernels import need_resend
 from light_member import LIGHT
 
 
-def await_level(c):
-    wait_until(lambda: all(releases.level(c, k) >= 15 for k in c.numbers()), 20, "feature level 15")
+def prolong_sessions(c):
     outages.paxfs(c, 1, "config", "set", "lock-timeout", 600)
 
 
 def up(c):
     if not c.running():
-        await_level(c.up())
+        prolong_sessions(c.up())
     return c
 
 
@@ -253,7 +252,7 @@ def a_writer_that_returns_after_its_session_has_ended_closes_again_or_gets_an_er
 @test(up=False)
 def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
     transfers.prepare(c)
-    await_level(c)
+    prolong_sessions(c)
     here, there = watched_dir(c, "inbox")
     for name in "rewritten", "unchanged":
         write(there + "/" + name, b"1")
@@ -279,18 +278,16 @@ def a_state_transfer_raises_the_closes_that_it_has_skipped(c):
 
 
 @test(up=False)
-def a_file_that_version_0_14_2_has_opened_stays_open_after_the_upgrade(c):
+def a_file_that_the_last_release_has_opened_stays_open_after_the_upgrade(c):
     need_resend()
-    previous = releases.up_at_level_14(c, old=2)
+    previous = releases.up_with_old_host(c, old=2)
     writer = releases.Installation(c, 2, os.path.dirname(previous.paxfs))
     here, there = watched_dir(c, "inbox")
     with Watch(here) as watch:
         with begin(there + "/part") as file:
             os.rename(there + "/part", there + "/log")
             wait_until(lambda: MODIFY in events_of(watch, "log"), 30, "the rename is raised")
-            check(releases.level(c, 1) < 15, "the feature level has risen")
             writer.restart(os.path.dirname(PAXFS))
-            wait_until(lambda: releases.finish(c, 1, expect=None) and releases.level(c, 1) >= 15, 30, "the rise")
             await_active(c)
             file.write(b"more")
             check_unfinished(c, watch, "log")

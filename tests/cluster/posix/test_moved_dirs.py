@@ -3,12 +3,9 @@
 Node 1 uses the directory and node 2 renames it, within its parent or into another directory."""
 import concurrent.futures, contextlib, errno, fcntl, os, struct, subprocess, sys, threading
 
-import harness
 from cached_files import inode_locked, opened
 from files import errno_of, fresh, libc, read, write
-from harness import check, skip, test, wait_until
-from kernels import kernel
-from releases import PREVIOUS, Installation, released_programs
+from harness import check, test, wait_until
 
 NEW_NAMES = ("from/e", "to/d")
 IN_CREATE, IN_ISDIR = 0x100, 0x40000000
@@ -231,29 +228,3 @@ def a_moved_directory_keeps_its_lock_when_its_old_name_is_reused(c):
                 os.rename(here + "from/other", here + "from/d")
                 os.rmdir(here + "from/d")
             wait_until(lambda: is_locked(here + new), 10, "the new name leads to the locked directory")
-
-
-@test(up=False, limit=240)
-def a_directory_that_version_0_3_renumbered_stays_in_use_after_a_takeover(c):
-    """That version gave a directory a new node ID whenever another host moved it."""
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-    previous = released_programs(c, PREVIOUS)
-    previous.up()
-    host = Installation(c, 1, os.path.dirname(previous.paxfs))
-    here, there, new = next(each_move(c, "takeover"))
-    with opened(here + "from/d") as first:
-        os.rename(there + "from/d", there + new)
-        with opened(here + new) as second:
-            fcntl.flock(second, fcntl.LOCK_EX)
-            for takeovers in 1, 2:
-                host.restart(harness.BIN)
-                wait_until(lambda n=takeovers: c.log(1).count("event=swept") == n, 10, "the takeover is complete")
-                check(is_locked(here + new), "the name leads to another kernel inode")
-            os.rename(there + new, there + "to/d")
-            check(is_locked(here + "to/d"), "the name leads to another kernel inode after a move")
-            write(here + "to/d/f", b"x")
-            for fd in first, second:
-                check(os.stat("f", dir_fd=fd).st_size == 1, "the file has another size")
-            unlink(c, there + "to/d/f")
-            await_freed(c, "the file")

@@ -7,11 +7,10 @@ import struct, subprocess, time
 import seeds
 from cached_files import Stalls, allow_stalls, inode_locked, is_unlinked, opened
 from files import errno_of, libc, read, write
-from harness import BIN, PAXFS, Failed, check, detach, note, run, test, wait_until
+from harness import PAXFS, Failed, check, detach, note, run, test, wait_until
 from inotify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
                      drain, notify, paused_replayer, repeating, state_of, watched_dir)
 from kernels import kernel, need_resend
-from releases import NINTH, Installation, released_programs
 from transfers import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
@@ -550,7 +549,8 @@ def slow_replies(c):
             tracer.kill()
 
 
-def kill_during_each_request(c, before_kill, after_kill):
+@test(limit=600)
+def a_kill_during_each_request_of_a_replayed_rename_changes_nothing(c):
     """Replays the replacement of a directory by a file, which renames an existing name in both directions."""
     need_resend()
     for request in itertools.count(1):
@@ -565,7 +565,6 @@ def kill_during_each_request(c, before_kill, after_kill):
                 os.rmdir(there + "/watched/name")
                 move(there, "unwatched/file", "watched/name")
                 before = state_of(there + "/watched", ["name", "x"])
-                before_kill()
                 os.utime(c.mnt(1))
                 replies = stack.enter_context(slow_replies(c))
             pid = c.pid(1)
@@ -577,23 +576,9 @@ def kill_during_each_request(c, before_kill, after_kill):
             wait_until(lambda: errno_of(os.readlink, "/proc/%d/exe" % replayer), 30, "the previous replayer has ended")
             os.utime(c.mnt(1))
             check(state_of(there + "/watched", ["name", "x"]) == before, "kill %d has changed a file" % request)
-            after_kill(watch)
+            watch.expect((MOVED_FROM | ISDIR, "name"), (MOVED_TO, "name"))
             check(read(here + "/watched/name") == b"unwatched/file", "kill %d has left a placeholder" % request)
         if is_done:
             check(request > 8, "the requests of the replay were not counted")
             note("%d requests" % request)
             return
-
-
-@test(limit=600)
-def a_kill_during_each_request_of_a_replayed_rename_changes_nothing(c):
-    kill_during_each_request(c, lambda: None,
-                             lambda watch: watch.expect((MOVED_FROM | ISDIR, "name"), (MOVED_TO, "name")))
-
-
-@test(up=False, limit=900)
-def version_0_9_executes_no_request_of_a_replayed_rename(c):
-    previous = released_programs(c, NINTH)
-    previous.up()
-    host = Installation(c, 1, BIN)
-    kill_during_each_request(c, lambda: host.install(os.path.dirname(previous.paxfs)), lambda _: host.restart(BIN))

@@ -1,7 +1,7 @@
 """Reads of a file that a program rewrites in place, as `echo LINE >file` does."""
 import collections, concurrent.futures, mmap, os, subprocess
 
-import light_member, outages, releases
+import light_member, outages
 from files import read
 from harness import PAXFS, check, note, now, run, skip, test, wait_until
 from kernels import kernel
@@ -16,7 +16,8 @@ def need_direct_mappings():
         skip("before Linux 6.6, read-only descriptors always use the page cache")
 
 
-def check_bypass_across_restarts(c):
+@test()
+def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
     need_direct_mappings()
     outages.need_takeover()
     ways = {"once": ":", "empty": "printf more 1<>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
@@ -37,22 +38,10 @@ def check_bypass_across_restarts(c):
     check_all()
 
 
-@test()
-def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
-    check_bypass_across_restarts(c)
-
-
-@test(up=False)
-def the_same_files_bypass_the_page_cache_at_level_14(c):
-    releases.up_at_level_14(c)
-    check_bypass_across_restarts(c)
-
-
 @test(up=False)
 def stored_marks_reach_a_rebooted_host_and_a_new_light_member(c):
     need_direct_mappings()
     c.up()
-    wait_until(lambda: c.status(1)["membership"]["level"] >= 15, 20, "feature level 15")
     for top in c.mnt(1), c.claim(1, "claimed"):
         run("sh", "-ec", "for f in once log status; do echo first >$f; done; echo more >>log; echo new >status", cwd=top)
     run(PAXFS, "snapshot", "create", "marked", "--state", c.state(1))

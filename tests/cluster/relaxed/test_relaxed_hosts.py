@@ -1,14 +1,15 @@
-"""The mount option `relaxed` on slow links, and beside hosts of the last release."""
+"""The mount option `relaxed` on slow links, and under an older daemon."""
 import os, signal
+from pathlib import Path
 
 import early_changes, outages
-from early_changes import OLD, Job, end_generation, stranded
+from early_changes import OLD, end_generation, stranded
 from failovers import Scene
 from files import KIB, MIB, read
 from harness import BIN, check, test, wait_until
 from host_clusters import by_role, root_of, slow_down
 from hosts import Network
-from releases import LAST_OF_15, LEVEL, Installation, finish, level, released_programs
+from releases import Installation
 from services import Services
 from unconfirmed import LEASE_S, Call
 
@@ -99,54 +100,20 @@ def a_snapshot_waits_for_the_late_writes_of_another_host(c):
 
 
 @test(up=False, limit=240)
-def the_default_guarantee_applies_until_the_last_host_of_version_1_0_0_is_upgraded(c):
-    """The job keeps its mount and its descriptors during the rise."""
-    def waits_with_write_behind():
-        made = c.changes_made(s.victim)
-        check(not job.is_early(), "a write is early at feature level %d" % level(c, s.victim))
-        return c.changes_made(s.victim) > made
-
-    released_programs(c, LAST_OF_15).up()
-    c.with_options("relaxed")
-    for k in 1, 2:
-        c.stop(k)
-        c.start(k)
-    with Services() as services:
-        outages.prepare(c)
-        s = Scene(c, services, 1, (3, 2))
-        job = Job(s)
-        job.run(job.append("log", b"returned"))
-        wait_until(waits_with_write_behind, 20, "n1 uses write-behind")
-        with outages.cut(c, s.victim):
-            job.process.begin(*job.append("log", b"waited"))
-            check(read(job.there("log")) == OLD + b"returned", "the old host reads wrong data")
-            check(not job.process.has_returned(), "a write has returned during a cut")
-        job.process.result()
-        job.check_file("log", OLD + b"returnedwaited")
-        c.stop(3)
-        c.start(3)
-        wait_until(lambda: "is finished" in finish(c, 1, expect=None), 30, "the rise")
-        wait_until(lambda: all(level(c, k) == LEVEL for k in c.running()), 20, "all hosts have the feature level")
-        job.await_early()
-        with stranded(s, lambda job: [job.append("log", b"late")]) as job:
-            end_generation(job)
-        job.sync()
-        job.check_file("log", OLD + b"late")
-
-
-@test(up=False, limit=240)
-def a_daemon_of_version_1_0_0_does_not_discard_early_changes(c):
+def a_daemon_that_lacks_the_feature_level_does_not_discard_early_changes(c):
     outages.need_takeover()
+    os.environ["PAXFS_UNFINISHED"] = "1"
     k = early_changes.up(c).follower()
-    old, host = os.path.dirname(released_programs(c, LAST_OF_15).paxfs), Installation(c, k, BIN)
+    daemon = Path(Installation(c, k, BIN).paxfs + "d")
     c.mount_with(k, "relaxed")
     with Services() as services:
         outages.prepare(c)
         with stranded(Scene(c, services, k), lambda job: [job.append("log", b"late")]) as job:
             end_generation(job)
-            host.install(old)
+            daemon.rename(str(daemon) + ".current") # the script runs once, because the holder gives up after a few starts
+            daemon.write_text('#!/bin/sh\nmv "$0.current" "$0"\nexec env -u PAXFS_UNFINISHED "$0" "$@"\n')
+            daemon.chmod(0o755)
             os.kill(c.pid(k), signal.SIGKILL)
             wait_until(lambda: "upgrade paxfs on this host" in c.log(k), 20, "the old daemon refuses to start")
-            host.install(BIN)
         job.sync()
         job.check_file("log", OLD + b"late")

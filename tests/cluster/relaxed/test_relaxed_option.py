@@ -4,7 +4,6 @@ import contextlib, os, signal
 import outages
 from harness import MOUNT, PAXFS, Failed, check, run, test, wait_until
 from outages import paxfs, reasons
-from releases import LAST_OF_15, finish, level, released_programs
 from unconfirmed import ATTEMPTS, LEASE_S, Call, other_than, read, write
 
 INACTIVE = "has no effect"
@@ -80,32 +79,6 @@ def the_next_daemon_takes_the_option_over(c):
             wait_until(lambda: c.status(1)["mount"], 20, "the new daemon serves the mount")
             own = c.status(1)["mount"]
             check(own["taken_over"] and own["relaxed"] == (options == "relaxed"), own)
-
-
-@test(up=False)
-def beside_version_1_0_0_the_option_waits_for_its_feature_level(c):
-    released_programs(c, LAST_OF_15).up()
-    wait_until(lambda: all(level(c, k) == 15 for k in c.numbers()), 20, "feature level 15")
-    for k in 1, 2:
-        c.stop(k)
-        c.start(k)
-    unmount(c, 3)
-    output = mount(c, 3, "-o", "relaxed", expect=32)
-    check("too old for the option relaxed" in output, output)
-
-    unmount(c, 1)
-    output = mount(c, 1, "-o", "relaxed")
-    check(INACTIVE in output and "feature level 16" in output, output)
-    wait_until(lambda: list(reasons(c, 1)) == ["relaxed_inactive"], 20, "n1 reports only relaxed_inactive")
-    check(INACTIVE in paxfs(c, 1, "status").output, status_text(c, 1))
-    check("option relaxed" not in paxfs(c, 1, "ahead").output, "paxfs ahead names a risk of the inactive option")
-    check(not any(member["relaxed"] for member in c.status(1)["members"]), "a member uses the option")
-
-    c.stop(3)
-    c.start(3)
-    wait_until(lambda: "is finished" in finish(c, 1, expect=None), 30, "the rise")
-    await_users(c, "n1")
-    check("relaxed_inactive" not in reasons(c, 1), status_text(c, 1))
 
 
 def ahead(c, k, key):

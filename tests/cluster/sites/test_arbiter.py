@@ -7,7 +7,7 @@ from arbiters import (SMALL_DISK, W, await_standby, begin, begin_with_different_
 from corruption import LINES, codes, environment, flip_all, read_or_error, write_file
 from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
-from releases import finish, level, next_programs, released_programs
+from releases import finish, level, next_programs
 from reports import doctor
 from writers import Load
 
@@ -245,17 +245,8 @@ def two_stores_that_differ_are_both_kept_and_reported(c):
     c.check_equal()
 
 
-@test(up=False)
-def a_cluster_of_version_0_6_gets_an_arbiter_and_a_third_copy_again(c):
-    released_programs(c, "c3310ed5").up()
-    write_blocks(c, 1, "old", 1) # without files, the feature level would rise immediately
-    for k in 1, 2, 3:
-        c.stop(k)
-        c.start(k)
-    refusal = c.member(1, "replace", "n3", "pi", "--arbiter", expect=1).output
-    check("see paxfs upgrade" in refusal, refusal)
-    wait_until(lambda: all(m["connected"] for m in c.status(1)["members"][1:]), 10, "n1 is connected to all hosts")
-    finish(c, 1)
+@test()
+def a_cluster_of_three_copies_gets_an_arbiter_and_a_third_copy_again(c):
     load = Load(c, (1, 2))
     check("arbiter" in c.member(1, "add", "pi", "--arbiter", expect=1).output, "an arbiter beside three stores")
     arbiter = c.replace(3, "--arbiter")

@@ -1,8 +1,9 @@
 """Takes and restores single backups, and compares their trees."""
-import hashlib, os, socket, stat
+import glob, hashlib, os, socket, stat, sys
 
 from files import MIB
 from harness import PAXFS, check, run
+from releases import COMPAT
 
 ODD_NAME = "new\nline \x1b[31m"
 
@@ -114,3 +115,28 @@ def back_up(c, k, name, since=None, **options):
 
 def check_says(result, *phrases):
     check(all(phrase in result.output for phrase in phrases), "expected %s: %s" % (phrases, result))
+
+
+def check_manifest(folder, top):
+    """A restored cluster also has the snapshots of its backup."""
+    found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), "--copy", top).output.splitlines()
+    with open(folder + "/manifest") as f:
+        differing = set(f.read().splitlines()) ^ {line for line in found if not line.startswith("'./.paxfs/")}
+    check(not differing, "%s differs from its manifest:\n%s" % (top, "\n".join(sorted(differing)[:20])))
+
+
+def check_stored_backups(c, *names):
+    """These folders of an extracted archive each have a backup or a chain, and the manifest of its files."""
+    for name in names:
+        folder = os.path.join(c.dir, "backups", name)
+        files = sorted(glob.glob(folder + "/*.pax"))
+        run(PAXFS, "backup", "verify", *files)
+        run(PAXFS, "backup", "extract", *files, "/", "--to", folder + "/tree")
+        check_manifest(folder, folder + "/tree")
+        check_says(run(PAXFS, "backup", "ls", *files), "Z /", *("Z /%s\n" % top for top in os.listdir(folder + "/tree")))
+        restored = Restored(c, files[0], name, files[1:]).mount()
+        try:
+            check_manifest(folder, restored.mnt)
+        finally:
+            restored.stop()
+        run(PAXFS, "fsck", restored.state)

@@ -7,7 +7,6 @@ from backups import Restored, check_says, tree_of
 from clocks import HOUR, set_clock, start_with_clock
 from files import MIB
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
-from releases import SIXTH, level, released_programs
 from reports import ask
 from snapshots import snapshot, snapshot_names
 
@@ -161,22 +160,6 @@ def a_backup_directory_keeps_its_history_when_the_clock_jumps(c):
     check_says(run(PAXFS, "status", "--state", c.state(1), expect=None), "in the future")
     d.back_up()
     d.check_current()
-
-
-@test(nodes=1, up=False)
-def a_backup_directory_continues_its_chain_during_an_upgrade(c):
-    released_programs(c, SIXTH).up()
-    wait_until(lambda: level(c, 1) == 6, 10, "feature level 6") # a file would delay it by a minute
-    d = Directory(c)
-    check_says(d.back_up(), "paxfs upgrade finish")
-    c.stop(1)
-    c.start(1)
-    check_says(d.back_up(), "paxfs upgrade finish")
-    wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 20, "the upgrade")
-    d.back_up()
-    d.check_has("1.0 1.1 1.2")
-    d.check_current()
-    check(c.status(1)["last_backup"]["slot"] > 0, "the backup was not recorded")
 
 
 @test(nodes=1, up=False, verify=False)

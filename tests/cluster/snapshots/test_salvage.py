@@ -1,10 +1,10 @@
 """`--salvage` and `paxfs backup verify` on damaged backups. tests/model/salvage.c damages them at random."""
 import json, os, pathlib, shutil
 
+import releases
 from backups import attributes_of, back_up, backup, check_says, fill_every_kind, shell, tree_of
 from files import MIB
-from harness import PAXFS, check, run, test, wait_until
-from releases import SIXTH, level, released_programs
+from harness import PAXFS, check, run, test
 from snapshots import snapshot
 
 PARTIAL = 3
@@ -123,28 +123,26 @@ def salvage_of_a_chain_gives_no_outdated_file(c):
     check_says(extract(c, mon, wed, "/", "--salvage", expect=1)[0], "missing backups")
 
 
-@test(nodes=1, up=False)
+@test(up=False)
 def backups_from_both_sides_of_an_upgrade_are_restored_and_salvaged(c):
-    released_programs(c, SIXTH).up()
-    wait_until(lambda: level(c, 1) == 6, 10, "feature level 6") # a file would delay it by a minute
-    shell(c.mnt(1), "head -c 200K /dev/urandom >kept; echo first version | tee changed >removed")
-    snapshot(c, 1, "create", "mon")
-    mon, whole, old = back_up(c, 1, "mon"), os.path.join(os.path.dirname(c.dir), "whole.pax"), tree_of(c.mnt(1))
-    backup(c, 1, whole)
-    c.stop(1)
-    c.start(1)
-    wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 20, "the upgrade")
-    shell(c.mnt(1), "cp kept copy; echo later version >changed; rm removed")
-    snapshot(c, 1, "create", "tue")
-    tue = back_up(c, 1, "tue", "mon")
-    for files, wanted in ([whole], old), ([mon, tue], tree_of(c.mnt(1))):
+    """Version 0.7.0 has written the chain up to the snapshot `second`, and the whole backup, without frames."""
+    releases.extract(c, releases.SEVENTH)
+    c.dev("up", 3)
+    whole, *chain = (os.path.join(c.dir, "backups", name + ".pax") for name in ("whole/1", "chain/1", "chain/2"))
+    old = tree_of(c.mnt(1, ".paxfs/snapshots/second"))
+    shell(c.mnt(1, "quota"), "cp shared copy; echo later version >work/d1/cut; rm work/d1/same")
+    snapshot(c, 1, "create", "third")
+    chain.append(back_up(c, 1, "third", "second"))
+    new = tree_of(c.mnt(1))
+    for files, wanted in ([whole], old), (chain, new):
         run(PAXFS, "backup", "verify", *files)
         for options in [], ["--salvage"]:
             check(tree_of(extract(c, *files, "/", *options)[1]) == wanted, "%s %s differs" % (files, options))
             run(PAXFS, "fsck", restore(c, *files, *options)[1])
-    write(tue, flipped(read(tue), b"later version"))
-    result, out = extract(c, mon, tue, "/", "--salvage", expect=PARTIAL)
-    check(reported(result, "lost") == ["/changed"] and sorted(os.listdir(out)) == ["copy", "kept"], result)
+    write(chain[-1], flipped(read(chain[-1]), b"later version"))
+    result, out = extract(c, *chain, "/", "--salvage", expect=PARTIAL)
+    del new["quota/work/d1/cut"]
+    check(reported(result, "lost") == ["/quota/work/d1/cut"] and tree_of(out) == new, result)
 
 
 @test(nodes=1)

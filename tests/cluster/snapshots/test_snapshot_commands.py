@@ -2,7 +2,6 @@
 import concurrent.futures, os, select, shutil, signal, socket, tempfile, threading, time
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
-from releases import FIFTH, released_programs
 from snapshots import snapshot, snapshot_json, snapshot_names
 
 MIB = 1 << 20
@@ -169,17 +168,6 @@ def simultaneous_commands_that_set_different_rules_both_take_effect(cluster):
     schedule = snapshot_json(cluster, 1, "schedule")
     check(schedule == {"hourly": 3, "daily": 5, "weekly": 0, "monthly": 0}, str(schedule))
     refused(cluster, "limit of 1024", "schedule", "weekly=1017")
-
-
-@test(up=False, verify=False, limit=300)
-def below_feature_level_6_the_error_names_the_upgrade(cluster):
-    released_programs(cluster, FIFTH).up()
-    wait_until(lambda: cluster.status(1)["membership"]["level"] == 5, 10, "feature level 5")
-    cluster.stop(1)
-    cluster.start(1)
-    for arguments in ["create", "a"], ["list"], ["schedule", "daily=1"]:
-        refused(cluster, "paxfs upgrade finish", *arguments)
-    check(cluster.status(1)["snapshots"]["count"] == 0, "the status has no count")
 
 
 @test(nodes=1, limit=400)

@@ -4,7 +4,7 @@ from fcntl import F_RDLCK, F_UNLCK, F_WRLCK
 
 import harness, light_member, outages, releases
 from file_changes import range_command
-from harness import check, run, test, wait_until
+from harness import check, test, wait_until
 from services import Services
 from sqlite_users import OPEN_BYTE, WRITE_BYTE, User, connect, slots
 
@@ -183,9 +183,10 @@ def transaction_locks_survive_a_crash_of_the_daemon(c):
         owner.lock_locally(F_RDLCK, 123)
 
 
-def check_locks_across_upgrade(c, commit):
+@test(up=False)
+def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
     outages.need_takeover()
-    previous = releases.released_programs(c, commit)
+    previous = releases.released_programs(c)
     previous.up()
     previous.command(1, "ahead", "off")
     host = releases.Installation(c, 2, os.path.dirname(previous.paxfs))
@@ -196,35 +197,3 @@ def check_locks_across_upgrade(c, commit):
         check(second.errno(F_WRLCK, WRITE_BYTE) == errno.EAGAIN, "the lock of the old daemon is ignored")
         first.lock(F_UNLCK, WRITE_BYTE)
         second.lock_locally(F_WRLCK, WRITE_BYTE)
-
-
-@test(up=False)
-def the_transaction_locks_of_the_last_release_survive_an_upgrade(c):
-    check_locks_across_upgrade(c, releases.LAST)
-
-
-@test(up=False)
-def the_transaction_locks_of_version_1_0_0_survive_an_upgrade(c):
-    check_locks_across_upgrade(c, releases.LAST_OF_15)
-
-
-@test(up=False)
-def transaction_locks_survive_an_upgrade_and_end_the_mount_in_a_downgrade(c):
-    outages.need_takeover()
-    previous = releases.released_programs(c, releases.LAST_OF_14)
-    previous.up()
-    previous.command(1, "ahead", "off")
-    old = os.path.dirname(previous.paxfs)
-    host = releases.Installation(c, 2, old)
-    with Services() as services:
-        first, second = User(c, 2, services), User(c, 2, services)
-        first.lock(F_WRLCK, WRITE_BYTE)
-        host.restart(os.path.dirname(harness.PAXFS))
-        second.lock_locally(F_RDLCK, 123)
-        check(second.errno(F_WRLCK, WRITE_BYTE) == errno.EAGAIN, "the lock of the old daemon is ignored")
-        first.lock(F_UNLCK, WRITE_BYTE)
-        second.lock_locally(F_WRLCK, WRITE_BYTE)
-        host.install(old)
-        run(host.paxfs, "restart", "--state", c.state(2), expect=2)
-        check(first.errno(F_WRLCK, WRITE_BYTE) == errno.ENOTCONN, "the old daemon continues without the local locks")
-    wait_until(lambda: os.path.exists(c.mnt(2, "db-shm")), 20, "the filesystem is mounted again")

@@ -277,9 +277,10 @@ def a_series_of_broken_locks_and_restarts_stops_each_old_instance(c):
     steps.check_drawn()
 
 
-def check_successors_across_upgrade(c, commit):
+@test(up=False)
+def an_upgrade_keeps_a_successor_and_protects_the_next_one(c):
     outages.need_takeover()
-    previous = releases.released_programs(c, commit)
+    previous = releases.released_programs(c)
     previous.up()
     host = releases.Installation(c, HOME, os.path.dirname(previous.paxfs))
     with Services() as services:
@@ -293,16 +294,6 @@ def check_successors_across_upgrade(c, commit):
         after.break_locks(["-shm"])
         after.start_successor(HOME)
         after.check()
-
-
-@test(up=False)
-def an_upgrade_keeps_a_successor_and_protects_the_next_one(c):
-    check_successors_across_upgrade(c, releases.LAST)
-
-
-@test(up=False)
-def an_upgrade_from_version_1_0_0_keeps_a_successor_and_protects_the_next_one(c):
-    check_successors_across_upgrade(c, releases.LAST_OF_15)
 
 
 def open_lmdb(path):

@@ -1,7 +1,7 @@
 """Hosts take turns on a database in WAL mode: the second one waits for as long as its program asks."""
 import concurrent.futures, contextlib, errno, fcntl, os, signal, sqlite3, threading, time
 
-import light_member, outages, releases, trees
+import light_member, outages, trees
 from file_changes import range_command
 from harness import check, run, test, wait_until
 from services import Services
@@ -456,25 +456,3 @@ def the_end_of_the_mount_ends_the_wait(c):
         c.stop(SECOND)
         check(error_of(second), "the second host was admitted")
     c.start(SECOND)
-
-
-@test(up=False)
-def a_host_takes_turns_with_one_of_version_1_0_0(c):
-    """The old host waits at FILE-shm, for 10 s and with a lock on the main file."""
-    old, orders = FIRST, []
-    releases.up_with_old_host(c, releases.LAST_OF_15, 15, old)
-    with Services() as services:
-        first = open_first(c, services, orders, k=old)
-        second = begin_waiter(c, services, SECOND, PATIENT, QUERY)
-        await_retries(c, SECOND)
-        first.close()
-        check(second.process.result() == orders, "the new host misses commits")
-
-        first.begin(QUERY)
-        wait_until(lambda: first.process.pid in [lock["pid"] for lock in outages.locks(c, old)], 20, "the old host waits")
-        neighbor = Program(services.new(), c.mnt(SECOND, "db"))
-        neighbor.run(PATIENT)
-        neighbor.order(orders)
-        for program in neighbor, second:
-            program.close()
-        check(first.process.result() == orders, "the old host misses commits")

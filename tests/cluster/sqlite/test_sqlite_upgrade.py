@@ -4,7 +4,7 @@ import os, time
 import light_member, outages
 from changes import Changes
 from harness import BIN, check, note, test, wait_until
-from releases import LAST, Upgrade
+from releases import Upgrade
 from services import Services
 from sqlite_programs import IMPORT, Program
 
@@ -44,7 +44,7 @@ class Writer:
 
 @test(up=False)
 def no_commit_fails_or_is_lost_while_the_last_release_is_upgraded(c):
-    upgrade = Upgrade(c, LAST, "1.1.0")
+    upgrade = Upgrade(c)
     works = {k: Changes(c, k, "work%d" % k, syncs_each=50, pause_s=0.005) for k in upgrade.hosts}
     with Services() as services:
         busy, importing = ({k: Writer(c, services, k, label) for k in upgrade.hosts} for label in ("busy", "importing"))

@@ -11,12 +11,6 @@ from outages import paxfs
 from reports import await_fine, await_metrics, doctor, metrics, text_of
 
 KINDS = "repairs", "quarantines", "lost_logs", "unplanned_exits"
-LEVEL_INCIDENTS = 15
-
-
-def up(c):
-    c.up()
-    wait_until(lambda: c.status(1)["membership"]["level"] >= LEVEL_INCIDENTS, 30, "the feature level rises")
 
 
 def await_incidents(c, **expected):
@@ -49,9 +43,8 @@ def a_wrong_incidents_command_names_the_cause_and_the_remedy(c):
         check(re.search(message, output), output)
 
 
-@test(up=False)
+@test()
 def repairs_are_shown_on_every_host_until_they_are_acknowledged(c):
-    up(c)
     corruption.write_file(c, corruption.LINES)
     c.stop(2)
     for line in range(0, 20000, 4000):
@@ -111,9 +104,8 @@ def a_restart_or_a_stop_without_a_quorum_is_no_incident(c):
     await_incidents(c)
 
 
-@test(up=False)
+@test()
 def a_quarantine_and_a_lost_log_count_once(c):
-    up(c)
     corruption.write_file(c, corruption.LINES)
     former = rejoining.member(c, 1, "n3")["node_id"]
     c.stop(3)
@@ -138,7 +130,7 @@ def a_quarantine_and_a_lost_log_count_once(c):
 
 @test(up=False, verify=False)
 def an_arbiter_and_a_light_member_acknowledge_incidents_without_a_quorum(c):
-    up(c.with_arbiter())
+    c.with_arbiter().up()
     light_member.add(c)
     for k in 3, light_member.LIGHT:
         c.kill(k)

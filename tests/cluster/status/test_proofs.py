@@ -172,8 +172,8 @@ def a_learner_that_relays_keeps_a_voter_spare(c):
 
 
 @test(up=False, verify=False)
-def a_cut_between_hosts_of_the_previous_release_is_found(c):
-    released_programs(c, "c86b1343").up()
+def a_cut_between_hosts_of_the_last_release_is_found(c):
+    released_programs(c).up()
     c.stop(1)
     c.start(1)
     await_spare(c)

@@ -2,8 +2,9 @@
 import os
 from pathlib import Path
 
+from archives import Archive
 from harness import PAXFS, check, run, test, wait_until
-from releases import NINTH, finish, released_programs
+from releases import NINTH
 
 
 def as_user(directory, *command):
@@ -22,8 +23,8 @@ def is_open(mnt):
     return False
 
 
-def setting(c, k, verb, *value, expect=0):
-    return run(PAXFS, "config", verb, "stale-access", *value, "--state", c.state(k), expect=expect).output.strip()
+def setting(c, k, verb, *value):
+    return run(PAXFS, "config", verb, "stale-access", *value, "--state", c.state(k)).output.strip()
 
 
 def suggestion(c):
@@ -56,13 +57,7 @@ def in_a_new_cluster_only_root_enters_the_stale_view_until_it_is_opened(c):
 
 @test(nodes=1, up=False)
 def an_upgraded_cluster_keeps_the_stale_view_open_and_status_suggests_the_setting(c):
-    released_programs(c, NINTH).up()
-    Path(c.mnt(1, "file")).write_text("text")
-    c.stop(1)
-    c.start(1)
-    check(is_open(c.mnt(1)), "the new version closes the view")
-    check("paxfs upgrade finish" in setting(c, 1, "set", "root", expect=1), "no remedy below the feature level")
-    finish(c, 1)
+    Archive(c, "single", NINTH).up()
     check(is_open(c.mnt(1)) and setting(c, 1, "get") == "all", "the upgrade closes the view")
     check(is_open_after_restore(c, "whole"), "a restore closes the view")
     wait_until(lambda: c.status(1)["health"] == "fine", 10, "the suggestion leaves the host fine")

@@ -8,6 +8,7 @@ from kernels import kernel
 from light_member import CHUNK, LIGHT, VOTERS
 from unconfirmed import check_no_loss
 
+# The archives in tests/compat are named after these commits. Only the programs of LAST are run.
 RELEASED = "f9b9dab" # version 0.1.0
 SECOND = "cf21b02"   # version 0.2.0
 PREVIOUS = "e6ee6f5" # version 0.3.0
@@ -25,6 +26,7 @@ FIFTEENTH = "bbda4c3e"  # the commit that finished feature level 15, before the 
 LAST_OF_15 = "7a7c5e63" # version 1.0.0
 SIXTEENTH = "51202e76"  # the commit that finished feature level 16, before the release of 1.1.0
 LAST = "64ef75f8"       # version 1.1.0, the last release
+FLOOR = 16           # the feature level of LAST
 LEVEL = 16           # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
@@ -46,7 +48,9 @@ class Programs:
         return run(self.paxfs, *arguments, "--state", self.c.state(k), env=self.environment).output
 
     def up(self, has_light: bool = False) -> None:
-        self.dev("up", self.c.nodes, "--base", self.c.port)
+        c = self.c
+        self.dev("up", c.nodes, "--base", c.port)
+        await_level(c, FLOOR) # version 1.1.0 rises to it after its start
         if has_light:
             self.add_light()
 
@@ -68,7 +72,7 @@ class Programs:
         return os.path.samefile("/proc/%d/exe" % self.c.pid(k), self.paxfs + "d")
 
 
-def released_programs(c: harness.Cluster, commit: str = RELEASED) -> Programs:
+def released_programs(c: harness.Cluster, commit: str = LAST) -> Programs:
     output = run(os.path.join(COMPAT, "build"), commit, timeout=100).output
     return Programs(c, output.splitlines()[-1])
 
@@ -91,25 +95,25 @@ def level(c: harness.Cluster, k: int) -> int:
     return c.status(k)["membership"]["level"]
 
 
+def await_level(c: harness.Cluster, least: int) -> None:
+    for k in c.running():
+        wait_until(lambda: level(c, k) >= least, 30, "n%d has feature level %d" % (k, least))
+
+
 def level_of(version: str) -> int:
     major, minor = map(int, version.split(".")[:2])
     return {0: 0, 1: 15}[major] + minor
 
 
-def up_with_old_host(c: harness.Cluster, commit: str, old_level: int, old: int = 3) -> Programs:
-    """Only node @old runs the release @commit, which keeps the feature level at @old_level. Returns its programs."""
-    previous = released_programs(c, commit)
+def up_with_old_host(c: harness.Cluster, old: int = 3) -> Programs:
+    """Only node @old runs the last release, which keeps the feature level at FLOOR. Returns its programs."""
+    previous = released_programs(c)
     previous.up()
-    wait_until(lambda: all(level(c, k) == old_level for k in c.numbers()), 20, "feature level %d" % old_level)
     for k in c.numbers():
         if k != old:
             c.stop(k)
             c.start(k)
     return previous
-
-
-def up_at_level_14(c: harness.Cluster, old: int = 3) -> Programs:
-    return up_with_old_host(c, LAST_OF_14, 14, old)
 
 
 def extract(c: harness.Cluster, archive: str) -> None:
@@ -148,15 +152,14 @@ def await_write_behind(c: harness.Cluster, k: int) -> None:
 
 
 class Upgrade:
-    """A cluster of a released version whose hosts keep their mounts while they are upgraded. One follower is
+    """A cluster of the last release whose hosts keep their mounts while they are upgraded. One follower is
     upgraded by a restart, the other by a crash, and the leader last."""
 
-    def __init__(self, c: harness.Cluster, commit: str, version: str, has_light: bool = False) -> None:
+    def __init__(self, c: harness.Cluster, has_light: bool = False) -> None:
         if kernel() < (6, 9):
             skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-        self.c, self.version = c, version
-        self.raises_level = level_of(version) < LEVEL
-        self.previous = released_programs(c, commit)
+        self.c, self.raises_level = c, FLOOR < LEVEL
+        self.previous = released_programs(c)
         self.old = os.path.dirname(self.previous.paxfs)
         self.previous.up(has_light)
         self.hosts = {k: Installation(c, k, self.old) for k in c.numbers()}
@@ -168,7 +171,7 @@ class Upgrade:
         check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
         if not self.raises_level:
             return
-        wanted = "n%d runs paxfs %s; upgrade it" % (self.leader, self.version)
+        wanted = "n%d runs paxfs %s; upgrade it" % (self.leader, self.c.status(self.leader)["node"]["version"])
         # Until the new daemon has connected to both other hosts, the refusal may name the one that is missing.
         wait_until(lambda: wanted in finish(self.c, self.crashed, expect=1), 20, "the old host is named")
 

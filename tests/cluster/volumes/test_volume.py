@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 from files import MIB, read
 from harness import PATIENCE, PAXFS, REPOSITORY, check, run, test, wait_until
-from releases import SIXTH, finish, level, released_programs
 from volumes import (EXCLUSIVE, EXPIRES, READ_ONLY, SINGLE, Service, check_no_remains, container, data,
                      described, equal, files, refused, volume, write)
 
@@ -450,27 +449,3 @@ def a_volume_keeps_its_size_and_stays_exclusive_in_a_recovered_or_restored_clust
         os.rename(c.state(1), backup + "-previous")
         run(PAXFS, "restore", backup, "--new-cluster", "--name", "n1", "--listen", address, "--state", c.state(1))
         check_enforced()
-
-
-@test(nodes=1, up=False, limit=300)
-def below_feature_level_8_volumes_work_but_are_never_exclusive(c):
-    released_programs(c, SIXTH).up()
-    wait_until(lambda: level(c, 1) == 6, 10, "feature level 6")
-    equal(write(c.mnt(1, "old")), 0)    # without files, the feature level would rise immediately
-    c.stop(1)
-    c.start(1)
-    refused(c, 1, "paxfs upgrade finish", "create", "db", "--exclusive")
-    write(os.path.join(volume(c, 1, "create", "v", "--size", "1M")["path"], "f"))
-    volume(c, 1, "snapshot", "v@s")
-    with Service(c, 1) as service:
-        service.expect("unsupported", "attach v a", EXCLUSIVE)
-        service.expect("ok", "attach v a")
-        equal(write(data(c, 1, "v", "f"), b"x" * 2 * MIB), errno.EDQUOT)
-        service.expect("ok", "detach v a")
-    volume(c, 1, "restore", "v@s")
-    equal(files(volume(c, 1, "create", "w", "--from", "v")["path"]), {"f": b"x"})
-    for verb in "remove", "purge":
-        volume(c, 1, verb, "v")
-    check_no_remains(c)
-    finish(c, 1)
-    volume(c, 1, "create", "db", "--exclusive")

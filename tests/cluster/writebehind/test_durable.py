@@ -4,7 +4,7 @@ import json, os
 import harness
 from backups import Restored, backup
 from harness import check, run, test, wait_until
-from releases import LEVEL, SECOND, released_programs
+from releases import SECOND, extract
 
 
 def ahead(c, k, *words, **options):
@@ -18,19 +18,13 @@ def setting(c, k):
     return printed["on"], printed["why_not"]
 
 
-def up(c):
-    c.up()
-    wait_until(lambda: c.status(1)["membership"]["level"] == LEVEL, 10, "the current feature level")
-
-
 def wait_for(c, wanted):
     for k in c.running():
         wait_until(lambda: setting(c, k) == wanted, 10, "%s on n%d" % (wanted, k))
 
 
-@test(up=False)
+@test()
 def a_new_cluster_uses_write_behind_until_it_is_turned_off(c):
-    up(c)
     wait_for(c, (True, ""))
     check(ahead(c, 2, "off").startswith("off: "), "the new setting is not printed")
     for k in c.running():
@@ -43,27 +37,19 @@ def a_new_cluster_uses_write_behind_until_it_is_turned_off(c):
 
 
 @test(up=False)
-def an_upgraded_cluster_stays_synchronous_until_write_behind_is_turned_on(c):
-    released_programs(c, SECOND).up()
-    wait_until(lambda: c.status(1)["membership"]["level"] == 2, 10, "feature level 2")
+def a_cluster_of_version_0_2_stays_synchronous_until_write_behind_is_turned_on(c):
+    extract(c, SECOND)
+    c.dev("up", 3)
     os.mkdir(c.mnt(1, "d"))
     old = write_many(c, 600)
-    for k in (1, 2, 3):
-        c.stop(k)
-        c.start(k)
-    for words in ([], ["on"]):
-        printed = ahead(c, 1, *words, expect=1)
-        check("the cluster is at feature level 2" in printed, printed)
-    wait_until(lambda: run(harness.PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 20,
-               "the current feature level")
     wait_for(c, (False, "off"))
     check("paxfs ahead on" in ahead(c, 1), "the output does not explain how to enable write-behind")
     ahead(c, 1, "on")
     wait_for(c, (True, ""))
     check(read_many(c.mnt(2, "d")) == old, "the existing files have changed")
-    run("rm", "-r", c.mnt(1, "d"))
+    run("rm", "-r", c.mnt(1, "d"), c.mnt(1, "logged-n1"))
     check(c.status(1)["ahead"]["changes_made"] > 0, "changes to existing files do not use write-behind")
-    check(os.listdir(c.mnt(2)) == [], "the removed files still exist")
+    check(not {"d", "logged-n1"} & set(os.listdir(c.mnt(2))), "the removed files still exist")
 
 
 @test(nodes=1, up=False, verify=False)
@@ -99,7 +85,7 @@ def durable_return_on_one_host_applies_to_the_whole_cluster(c):
     check("return: when its call returns" in printed, printed)
     printed = run(*init, "return").output
     check("--name n3 --cluster %s --durable return --key" % members in printed, printed)
-    up(c)
+    c.up()
     wait_for(c, (False, "off"))
     wait_until(lambda: not os.path.exists(c.state(2, "durable")), 10, "the file with the initial setting is removed")
     ahead(c, 1, "on") # a later command overrides the initial setting
@@ -108,9 +94,8 @@ def durable_return_on_one_host_applies_to_the_whole_cluster(c):
     wait_for(c, (True, ""))
 
 
-@test(up=False)
+@test()
 def a_mount_with_the_option_sync_is_durable_on_return(c):
-    up(c)
     wait_for(c, (True, ""))
     run("mount", "-i", "-o", "remount,sync", c.mnt(1))
     wait_until(lambda: setting(c, 1) == (True, "sync"), 10, "the option sync takes effect")
@@ -135,13 +120,12 @@ def a_remount_with_sync_before_the_daemon_watches_the_mount_table_takes_effect(c
 @test(up=False)
 def a_small_disk_disables_write_behind_on_all_hosts(c):
     c.give_disk(2, 1 << 30)
-    up(c)
+    c.up()
     wait_for(c, (True, "space"))
 
 
-@test(up=False, limit=180)
+@test(limit=180)
 def a_backup_includes_the_returned_changes_of_another_host(c):
-    up(c)
     wait_for(c, (True, ""))
     os.mkdir(c.mnt(1, "d"))
     wait_until(lambda: write_many(c, 20) and c.status(1)["ahead"]["claimed_by"] == "n1", 20, "a claim")

@@ -1,21 +1,20 @@
-"""Claims of single files, in the top directory and in directories that several hosts use (feature level 15)."""
+"""Claims of single files, in the top directory and in directories that several hosts use."""
 import errno, fcntl, itertools, os, time
 
-import light_member, outages, releases, transfers
+import light_member, outages, transfers
 from files import as_user, read
 from harness import PAXFS, Failed, check, note, run, test, wait_until
 from inotify import MODIFY, Watch, await_active, notify
 from streams import KIB, MIB, Stream
 
 
-def await_level(c):
-    wait_until(lambda: all(c.status(k)["membership"]["level"] >= 15 for k in c.numbers()), 20, "feature level 15")
+def await_write_behind(c):
     for k in c.numbers():
         c.await_ahead(k)
 
 
 def up(c):
-    await_level(c.up())
+    await_write_behind(c.up())
 
 
 def uses_write_behind(*files):
@@ -172,7 +171,7 @@ def the_writes_to_a_claimed_file_survive_a_takeover_and_the_loss_of_a_light_memb
 @test(up=False)
 def a_state_transfer_brings_the_claim_of_a_file(c):
     victim, other = transfers.prepare(c, 2048 * MIB)
-    await_level(c)
+    await_write_behind(c)
     c.stop(victim)
     f = claimed(c, other, "file")
     f.start(MIB, 2 * KIB)
@@ -183,20 +182,6 @@ def a_state_transfer_brings_the_claim_of_a_file(c):
     f.stop()
     claim(f)
     check(f.prefix(c.mnt(victim)) == f.returned, "the read is stale")
-
-
-@test(up=False)
-def no_file_is_claimed_until_every_host_supports_it(c):
-    releases.up_at_level_14(c)
-    c.await_ahead(2)
-    f, before = Stream(c, 2, "file"), c.status(2)["slot_decided"]
-    f.write(200 * 4 * KIB)
-    check(c.changes_made(2) == 0 and c.status(2)["slot_decided"] < before + 220, "n2 has requested claims")
-    c.stop(3)
-    c.start(3)
-    wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 30, "the rise")
-    claim(f)
-    f.check_complete()
 
 
 @test(up=False)

@@ -1,19 +1,19 @@
 """The residual case of write-behind: simultaneous faults on all hosts lose changes that had returned.
 The mount must stop, and every host must report the loss until it is acknowledged."""
-import contextlib, errno, fcntl, json, os, re, shutil, signal, subprocess, sys, time
+import errno, fcntl, json, os, re, shutil, signal, subprocess, sys, time
 
 import harness
+from archives import PORT
 from backups import Restored, backup
 from browser import Browser
 from buffer_checks import check_files, check_no_loss_is_reported, others, start_in_order, write_files
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
 from outages import holder_stopped
 from rejoining import await_back, codes, member
-from releases import released_programs
+from releases import PREVIOUS, extract
 from reports import Prometheus, ask, text_of
 
-WITHOUT_QUORUM = "e6ee6f5" # version 0.3.0, whose write-behind replies before any other host has a change
-LOST = 3                   # changes that lose_changes() loses
+LOST = 3 # changes that lose_changes() loses
 
 PROGRAM = """import fcntl, mmap, os, resource, sys
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -139,7 +139,7 @@ def check_reported(c, by, k, changes=LOST):
     wait_until(lambda: "changes_lost" in codes(c, by), 10, "n%d reports the loss" % by)
     status = c.status(by)
     losses = status["ahead"]["losses"]
-    check([(loss["host"], loss["changes"], loss["files"]) for loss in losses] == [("n%d" % k, changes, [])],
+    check([(loss["host"], loss["changes"]) for loss in losses] == [("n%d" % k, changes)],
           "n%d reports %s" % (by, losses))
     check(abs(losses[0]["time_ms"] / 1000 - time.time()) < 3600, "the time is wrong: %s" % losses)
     check(status["health"] != "fine", "n%d is fine" % by)
@@ -164,19 +164,6 @@ def await_fine(c):
 
 def await_stopped(c, k):
     wait_until(lambda: "mount_stopped" in codes(c, k), 20, "the mount of n%d is stopped" % k)
-
-
-def check_corrupt_record_is_reported_and_acknowledged(c, k):
-    c.stop(k)
-    with open(c.state(k, "losses"), "w") as f:
-        f.write("total=3\n")
-    c.start(k)
-    text = " ".join(run(PAXFS, "status", "--state", c.state(k), expect=None).output.split())
-    check("n%d lost an unknown number of" % k in text, text)
-    acknowledge(c, k)
-    c.stop(k)
-    c.start(k)
-    check("changes_lost" not in codes(c, k), "the acknowledgement did not survive a restart")
 
 
 def mount_again(c, k):
@@ -379,56 +366,32 @@ def a_loss_is_reported_by_a_host_that_has_also_lost_its_log(c):
     await_stopped(c, k)
 
 
-@test(up=False, limit=180)
-def a_lost_buffer_of_the_previous_version_is_reported_locally_until_the_level_rises(c):
-    old = released_programs(c, WITHOUT_QUORUM)
-    old.up()
-    k = c.follower()
-    first, second = others(c, k)
-    path = c.claim(k, "d")
-    run("sync", "-d", path)
-
-    def lose():
-        """The previous version replies while it is cut off, but only until its lease ends."""
-        c.claim(k, "d")
-        run("sync", "-d", path)
-        c.isolate(k)
-        writer = subprocess.Popen(["mkdir", os.path.join(path, "lost")], stderr=subprocess.DEVNULL)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            if writer.wait(2) == 0 and c.status(k)["ahead"]["changes"] == 1:
-                return True
-        c.heal()
-        harness.wait_end(writer, 20)
-        os.rmdir(os.path.join(path, "lost"))
-        return False
-    wait_until(lose, 20, "a change that only n%d has" % k)
-    c.stop(k)
-    check(os.listdir(c.mnt(first, "d")) == [], "the change was not lost")
-    c.heal()
-    c.start(k, expect=None) # the new mount is stopped if the loss is detected after mounting
-    check_reported(c, k, k, changes=1)
-    c.stop(k)
-    c.start(k)
-    check_reported(c, k, k, changes=1)
-    check(c.status(k)["membership"]["level"] == 3, "the feature level has risen")
-    printed = run(PAXFS, "ahead", "--state", c.state(k)).output
-    check(printed.startswith("on:") and "needs feature level 4" in printed and "paxfs upgrade finish" in printed,
-          printed)
-    for setting in "off", "on":
-        check(run(PAXFS, "ahead", setting, "--state", c.state(k)).output.startswith(setting + ":"), setting)
-
-    check_corrupt_record_is_reported_and_acknowledged(c, first)
-    check(c.status(first)["membership"]["level"] == 3, "the feature level has risen")
-    c.stop(second)
-    c.start(second)
-    wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(k), expect=None).code == 0, 20,
-               "feature level 4")
-    for by in c.members():
-        check_reported(c, by, k, changes=1)
-    acknowledge(c, second)
+@test(up=False)
+def a_change_that_version_0_3_has_saved_too_late_is_reported_as_lost(c):
+    """That version replied before any other host had a change. n3 was cut off, created d/lost, and saved that change
+    when it stopped. The other hosts then ended its claim."""
+    extract(c, os.path.join("lost", PREVIOUS))
+    c.port = PORT
+    c.dev("up", 3, expect=None) # the new mount is stopped if the loss is detected after mounting
+    for _ in range(2):
+        for by in c.members():
+            check_reported(c, by, 3, changes=1)
+        c.stop(3)
+        c.start(3)
+    check(os.listdir(c.mnt(3, "d")) == [], "the change was not lost")
+    acknowledge(c, 2)
     await_fine(c)
 
 
 @test(nodes=1)
 def a_corrupt_record_of_losses_is_reported_as_a_loss(c):
-    check_corrupt_record_is_reported_and_acknowledged(c, 1)
+    c.stop(1)
+    with open(c.state(1, "losses"), "w") as f:
+        f.write("total=3\n")
+    c.start(1)
+    text = " ".join(run(PAXFS, "status", "--state", c.state(1), expect=None).output.split())
+    check("n1 lost an unknown number of" in text, text)
+    acknowledge(c, 1)
+    c.stop(1)
+    c.start(1)
+    check("changes_lost" not in codes(c, 1), "the acknowledgement did not survive a restart")

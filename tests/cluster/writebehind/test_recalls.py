@@ -3,6 +3,7 @@ import json, os, signal, time
 
 from changes import Changes
 from harness import PAXFS, check, note, now, run, test, wait_until
+from releases import LEVEL, await_level, next_programs
 
 
 def others(*nodes):
@@ -89,8 +90,12 @@ def a_claimer_that_is_cut_off_only_from_the_recalling_host_loses_nothing(c):
 
 @test()
 def claims_are_not_recalled_once_the_feature_level_has_risen(c):
+    for k in c.numbers():
+        c.stop(k)
+        next_programs(c).start(k)
+    await_level(c, LEVEL + 1) # a cluster without files raises it immediately
     k = c.follower()
-    c.await_ahead(k) # a new cluster has just raised its level
+    c.await_ahead(k)
     c.claim(k, "d")
     check(c.status(k)["ahead"]["yields"] == 0, "a claim was recalled although no host needed it")
 
