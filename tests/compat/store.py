@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Record the data that a released version stores: sudo tests/compat/store.py COMMIT
+"""Record the data that a released version stores: sudo tests/compat/store.py COMMIT [killed]
 
 Writes COMMIT.tar.zst and COMMIT.manifest beside this file, for tests/cluster/operation/test_compat.py. All
 three hosts have claims. Some changes are in a checkpoint, some are only in the log, and n3 has saved some
@@ -7,7 +7,8 @@ unsent changes. Versions that have them also store snapshots, quotas and backups
 that the same version shows after opening this data.
 
 From version 0.11.0 on, records.py also writes records/COMMIT.tar.zst and arbiter/COMMIT.tar.zst, and from
-version 1.1.0 on late/COMMIT.tar.zst."""
+version 1.1.0 on late/COMMIT.tar.zst. killed.py writes killed/COMMIT-light.tar.zst and killed/COMMIT-arbiter.tar.zst.
+With the word `killed`, only those two are written."""
 import contextlib, fcntl, functools, glob, os, random, signal, socket, subprocess, sys, tempfile, time
 from collections.abc import Callable
 
@@ -154,7 +155,7 @@ def hide_machine() -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["killed"]):
         sys.exit(__doc__)
     commit = sys.argv[1]
     if "PAXFS_ISOLATED" not in os.environ:
@@ -163,8 +164,12 @@ def main() -> None:
     os.environ.pop("PAXFS_UNFINISHED", None)
     sys.path += glob.glob(os.path.join(HERE, "../cluster/*/"))
     sys.dont_write_bytecode = True
-    import records, releases
+    import killed, records, releases
 
+    killed.store_with_light_member(os.path.join(HERE, "killed", commit + "-light.tar.zst"))
+    killed.store_with_arbiter(os.path.join(HERE, "killed", commit + "-arbiter.tar.zst"))
+    if sys.argv[2:]:
+        return
     level = releases.level_of(run(records.PAXFS, "--version").split()[1])
     with records.cluster() as c:
         store(records.PAXFS, c.dir, level, os.path.join(HERE, commit), functools.partial(records.claim_file, c))
