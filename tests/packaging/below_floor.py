@@ -10,10 +10,10 @@ from packages import archive_path, as_last_release, network, unpack
 from releases import COMPAT
 
 STORED = "7a7c5e63"
-# A refusal changes none of these.
-FACTS = ("pgrep -a paxfs; findmnt -t fuse.paxfs; dpkg-query --show -f '${Version} ${db:Status-Status}' paxfs; "
-         "find /opt /usr/{sbin,local/sbin,share,lib/systemd/system} /etc/{fstab,systemd} /etc/paxfs* /var/lib/misc "
-         "/var/cache -maxdepth 3 \\( -name '*paxfs*' -o -name fstab \\) -printf '%p %i %C@\\n' 2>&- | sort")
+# A refusal changes none of these. They exclude the processes and files of the periodic check.
+FACTS = ("pgrep -ax 'paxfsd|paxfs-holder'; findmnt -t fuse.paxfs; dpkg-query -W -f '${Version} ${db:Status-Status}' paxfs; "
+         "find /opt/paxfs* /usr/{sbin,local/sbin,share}/paxfs* /etc/{fstab,systemd,paxfs*} /var/lib/misc/paxfs-states "
+         "/var/cache/paxfs.* -printf '%p %i %C@\\n' 2>&- | sort")
 
 
 @contextlib.contextmanager
