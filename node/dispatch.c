@@ -541,7 +541,7 @@ static const struct method methods[] = {
     {"lock_break", .handle = locks_on_break, PART(host), .command = "locks"},
     {"lock_timeout", .handle = fence_on_lock_timeout, PART(host),
      .command = "config: lock-timeout"},
-    {"locks", .handle = locks_on_request, PART(host)},
+    {"locks", .handle = locks_on_request, PART(host), .runs_in_migration = true},
     {"locks_below", .handle = locks_below_on_request, PART(host)},
     {"member_add", .handle = changes_on_add, PART(changes), .command = "member add"},
     /* The command of the last release sends this name for a light member. */
