@@ -60,8 +60,10 @@ enum fault { FAULT_NONE, FAULT_NO_RULE, FAULT_ENDS_LATE };
 
 static enum fault faults[OLD_RULE_COUNT];
 
+// NOLINTBEGIN(cert-dcl51-cpp): the linker chooses the names
 bool __real_old_rule_applies(uint32_t level, enum old_rule rule);
 bool __wrap_old_rule_applies(uint32_t level, enum old_rule rule);
+// NOLINTEND(cert-dcl51-cpp)
 
 bool __wrap_old_rule_applies(uint32_t level, enum old_rule rule)
 {
