@@ -10,7 +10,7 @@ from backup_directories import Directory, await_report, fill_bytes, mount_disk
 from backups import Restored, check_says, check_stored_backups, tree_of
 from clocks import HOUR
 from harness import PAXFS, check, run, test, wait_until
-from releases import NINTH, PREVIOUS, RELEASED, SECOND, SIXTH, extract
+from releases import FIFTH, FOURTH, NINTH, PREVIOUS, RELEASED, SECOND, SIXTH, extract
 
 
 def restore_backups_of(c, commit, *further):
@@ -31,6 +31,16 @@ def backups_of_version_0_2_restore(c):
 @test(nodes=1, up=False)
 def backups_of_version_0_3_restore(c):
     restore_backups_of(c, PREVIOUS)
+
+
+@test(nodes=1, up=False)
+def backups_of_version_0_4_restore(c):
+    restore_backups_of(c, FOURTH)
+
+
+@test(nodes=1, up=False)
+def backups_of_version_0_5_restore(c):
+    restore_backups_of(c, FIFTH)
 
 
 @test(nodes=1, up=False)
