@@ -246,8 +246,9 @@ endforeach()
 set_target_properties(next_paxfsd PROPERTIES OUTPUT_NAME paxfsd
   RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/next)
 add_custom_command(TARGET next_paxfsd POST_BUILD
-  COMMAND ${CMAKE_COMMAND} -E copy $<TARGET_FILE:paxfs> $<TARGET_FILE:mount.paxfs> ${CMAKE_BINARY_DIR}/next)
-add_dependencies(next_paxfsd paxfs mount.paxfs)
+  COMMAND ${CMAKE_COMMAND} -E copy $<TARGET_FILE:paxfs> $<TARGET_FILE:mount.paxfs> $<TARGET_FILE:paxfs-holder>
+    ${CMAKE_BINARY_DIR}/next)
+add_dependencies(next_paxfsd paxfs mount.paxfs paxfs-holder)
 
 # The programs that cluster tests run beside those of scripts/build.
 add_custom_target(cluster_tools DEPENDS volume_user store_edit volatile_disk next_paxfsd)
