@@ -29,6 +29,7 @@
 enum {
     POLL_US = 50000,
     OLD_HOST_STOPS_MS = 12000, /* after a recovered host has refused it (node/members/recovery.h) */
+    MIGRATION_MS = 15000,
 };
 
 void starting_warn_of_full_disk(const char *state_dir)
@@ -169,7 +170,11 @@ static bool report_exclusion(const char *state_dir)
     wait_while(state_dir, "quarantined", CONNECTS_MS);
     if (daemon_status(state_dir, &status) == 0) {
         bool is_impaired = has_own_problem(&status.result);
+        bool is_alone = admin_get_array(&status.result, "members")->size == 1;
         admin_response_deinit(&status);
+        /* As after a restore. Among several hosts, a wait would delay the start of the next. */
+        if (!is_impaired && is_alone)
+            wait_while(state_dir, "migrating", MIGRATION_MS);
         if (!is_impaired && report_await_quorum(state_dir, CONNECTS_MS))
             (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
         wait_while(state_dir, "second_cluster", OLD_HOST_STOPS_MS);
