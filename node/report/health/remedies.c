@@ -94,6 +94,13 @@ uint32_t remedy_lost_logs(const struct host *h)
 const char *remedy_unreachable(const struct host *h, uint32_t index, char out[ADVICE_SIZE])
 {
     const struct member *m = &h->membership.members[index];
+    struct transport_peer_view peer;
+    transport_view(h->transport, index, &peer);
+    if (peer.outdated_program[0])
+        return advice_format(out,
+                             "that host has paxfs %s, which cannot connect to this version; on "
+                             "that host, run paxfs stop, install this version, and run paxfs start",
+                             peer.outdated_program);
     if (failed_with(h, PEER_WAS_RECOVERED) >> index & 1)
         return "follow the advice under second_cluster";
     if (!h->driver &&
@@ -115,8 +122,7 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
                              "a daemon runs at that address; if the refusal persists, see the "
                              "status and the log of both hosts. If that host was reinstalled: %s",
                              remedy_replace(h, m, (char[ADVICE_SIZE]){0}));
-    struct transport_peer_view peer;
-    if (!roster_connected(h, index, &peer) && peer.relayed_by)
+    if (!peer.connected && peer.relayed_by)
         return "that host is running, and this one reaches it through a third; check the network "
                "and the firewalls between the two";
     if (remedy_suspects_recovery(h, roster_everyone(h)))
