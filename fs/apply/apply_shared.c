@@ -151,7 +151,6 @@ void apply_emit_data(struct apply *a, const struct fs_attr *attr, uint64_t offse
     struct fs_change change = {
         .kind = FS_DATA, .ino = attr->ino, .offset = offset, .size = size, .attr = *attr};
     change.is_shrink = a->c->op != FS_FALLOCATE && offset + size > attr->size;
-    change.is_append = a->c->op == FS_WRITE && (a->c->flags & FS_WRITE_APPEND);
     if (size)
         apply_emit(a, change);
 }

@@ -85,7 +85,6 @@ struct fs_change {
     bool is_renamed_dir; /* FS_ENTRY_GONE: a directory, which has another name or parent now */
     bool is_moved_dir; /* FS_ENTRY_GONE: a directory, which has another parent now */
     bool is_shrink;    /* FS_DATA: a truncation from offset + size to offset */
-    bool is_append;    /* FS_DATA: a write with O_APPEND */
     bool is_revoked;   /* FS_LOCK_TAKEN_AWAY: by another host, not by an operator */
     struct fs_attr attr; /* FS_DATA, FS_MTIME_SET: has the size, mode and owner after the change */
     uint64_t author;   /* node id whose command it was */
