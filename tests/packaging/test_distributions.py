@@ -42,7 +42,7 @@ def cmake_install_alone_gives_a_working_installation(package):
         # The machine does not see a checkout that is on another filesystem or in /tmp.
         run("tar", "-cPf", temp + "/tree.tar", "--exclude=*.[oa]", tree,
             *(os.path.join(REPOSITORY, name) for name in ("packaging", "docs", "README.md", "CHANGELOG.md",
-                                                          "SECURITY.md", "LICENSE")))
+                                                          "SECURITY.md", "LICENSE", "migrate/README.md")))
         machine.await_boot() # which empties /tmp
         machine.put(temp + "/tree.tar", "tree.tar")
         machine.put(package, "paxfs.deb")
