@@ -5,7 +5,7 @@ from pathlib import Path
 import harness
 from harness import check, skip, test, wait_until
 from kernels import kernel
-from releases import LAST, LAST_OF_15, LEVEL, Installation, extract, level, released_programs
+from releases import LAST_OF_15, LEVEL, Installation, extract, level, released_programs
 from unconfirmed import check_no_loss
 
 
@@ -23,7 +23,7 @@ def is_kept_after_crash(c: harness.Cluster, k: int) -> bool:
 def a_mount_below_the_floor_ends_and_loses_no_write(c: harness.Cluster) -> None:
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-    last = released_programs(c, LAST)
+    last = released_programs(c)
     extract(c, LAST_OF_15)
     for k in c.numbers():
         os.makedirs(c.mnt(k), exist_ok=True)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import harness, light_member
 from harness import check, run, test, wait_until
 from outages import paxfs, reasons
-from releases import COMPAT, LAST, LEVEL, Installation, extract, level, released_programs
+from releases import COMPAT, LEVEL, Installation, extract, level, released_programs
 
 OLDEST, WITH_CLAIMS, BELOW_FLOOR = "f9b9dab", "748500f", "7a7c5e63" # archives; the last is one level below the floor
 BOTH_WAYS = "stop all hosts", "upgrade all hosts to 1.1.0"
@@ -14,7 +14,7 @@ HTTP = "127.0.0.1:9600"
 
 def up_below_floor(c: harness.Cluster) -> Installation:
     """n1 and n2 run the last release, and the absent n3 prevents the rise. Returns the programs of n1."""
-    last = released_programs(c, LAST)
+    last = released_programs(c)
     extract(c, BELOW_FLOOR)
     for k in 1, 2:
         os.mkdir(c.mnt(k))
