@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 

@@ -5,8 +5,6 @@
 #include "base/level.h"
 #include "cli/common/asking.h"
 
-#define FLOOR_RELEASE "1.1.0" /* the first release with LEVEL_FLOOR */
-
 bool old_cluster_is_running(const msgpack_object *status)
 {
     char version[64];

@@ -1,8 +1,8 @@
 /* node/writebehind/returned.h: waits until the local store has every change whose call has returned
  * on any host, for a backup or a snapshot. Loop thread.
  *
- * From feature level 4 on, a write-behind call returns only when its slot and all earlier ones are
- * fixed. A no-op that is submitted afterwards gets a later slot, so no claim needs to be recalled.
+ * A write-behind call returns only when its slot and all earlier ones are fixed. A no-op that is
+ * submitted afterwards gets a later slot, so no claim needs to be recalled.
  *
  * The exception is a crash of a majority, which can forget such a slot. The claimer then sends the
  * change again, and the no-op may overtake it. A forgotten slot is filled only by a new leader, so

@@ -37,6 +37,7 @@
 #include "base/disk.h"
 #include "fs/store/catch_up/diff.h"
 #include "fs/store/maintenance/free_pages.h"
+#include "migrate/old_levels.h"
 #include "node/node.h"
 #include "node/transfer/install_note.h"
 #include "state/wal/wal.h"

@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/mutate.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"

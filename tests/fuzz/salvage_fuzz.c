@@ -11,9 +11,9 @@
 
 #include "backup/format/framing.h"
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/maintenance/backup.h"
 #include "migrate/backup/old_blocks.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/mutate.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/mutate.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/tree_snapshot_history.h"

@@ -7,8 +7,8 @@
 #include <sys/param.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/mutate.h"
 #include "tests/support/stub_copy.h"
 #include "tests/support/tree_snapshot_history.h"

@@ -15,6 +15,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/writebehind/write_buffer.h"
+#include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
 #include "tests/support/model/fs_model_history.h"

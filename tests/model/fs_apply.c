@@ -16,6 +16,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
 #include "tests/support/model/fs_model_history.h"

@@ -16,6 +16,7 @@
 #include "fs/store/claims.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/read/lock_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"

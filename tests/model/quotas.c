@@ -30,6 +30,7 @@
 #include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
+#include "migrate/old_levels.h"
 #include "tests/support/model/light_twin.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"

@@ -23,6 +23,7 @@
 #include "base/libc.h"
 #include "fs/store/chunk.h"
 #include "fs/store/maintenance/backup.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/random/reached.h"

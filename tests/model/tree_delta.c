@@ -18,6 +18,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
+#include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
@@ -203,7 +204,7 @@ static void compare_listings(const struct listing *old, const struct listing *ne
 static int on_difference(void *comparison, const struct tree_difference *d)
 {
     struct comparison *c = comparison;
-    add_line(&c->lines, "-++M"[d->kind], d -> path, d -> mode);
+    add_line(&c->lines, "-++M"[d->kind], d->path, d->mode);
     if (d->kind == TREE_RENAMED) {
         cr_assert_eq(find_path(c->old, d->from)->attr.ino, find_path(c->new, d->path)->attr.ino);
         add_line(&c->lines, '-', d->from, d->mode);

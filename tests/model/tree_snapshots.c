@@ -18,6 +18,7 @@
 #include "fs/store/records/kind_key.h"
 #include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/versions.h"
+#include "migrate/old_levels.h"
 #include "tests/support/model/follower.h"
 #include "tests/support/model/light_twin.h"
 #include "tests/support/model/tree_image.h"

@@ -6,7 +6,7 @@
 #include "backup/format/dump.h"
 #include "backup/read/whole_backup.h"
 #include "base/assert.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/old_backups.h"
 
 static int write_old(struct store *s, const struct backup_header *h, int fd,

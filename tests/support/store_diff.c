@@ -1,7 +1,7 @@
 #include "tests/support/store_diff.h"
 
 #include "base/assert.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 
 void store_diff_build_sums(struct store_fixture *f)
 {

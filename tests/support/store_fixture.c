@@ -16,6 +16,7 @@
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
 #include "fs/stripped.h"
+#include "migrate/old_levels.h"
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 

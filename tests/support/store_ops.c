@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "fs/store/claims.h"
+#include "migrate/old_levels.h"
 
 /* A command with a name that is a string. */
 static struct fs_command named(enum fs_op op, uint64_t parent, const char *name)

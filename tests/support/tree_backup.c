@@ -7,9 +7,9 @@
 #include "backup/format/tree_framing.h"
 #include "backup/read/chain.h"
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/rebase.h"
+#include "migrate/old_levels.h"
 #include "tests/support/old_backups.h"
 
 enum { CHAIN_MAX = 64 };

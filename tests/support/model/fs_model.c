@@ -13,8 +13,8 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/mark.h"
+#include "migrate/old_levels.h"
 
 struct model_node *model_find(const struct model *m, uint64_t ino)
 {

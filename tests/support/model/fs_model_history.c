@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/model/fs_model_state.h"
 
 static bool one_in(struct prng *prng, uint64_t count)

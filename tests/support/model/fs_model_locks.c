@@ -3,7 +3,7 @@
  * tests/model/locks_ahead.c has ranges and waiting requests. */
 #include <fcntl.h>
 
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "tests/support/model/fs_model_state.h"
 
 static bool is_lost(const struct model_lock *l)

@@ -10,11 +10,11 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "base/prng.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/read/room_query.h"
 #include "fs/store/records/record.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_checks.h"
 #include "tests/support/stub_copy.h"
 

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/random/episodes.h"
 #include "tests/support/tree_snapshot_history.h"
 

@@ -8,6 +8,7 @@
 #ifndef TESTS_SUPPORT_RANDOM_CLUSTER_HISTORY_H
 #define TESTS_SUPPORT_RANDOM_CLUSTER_HISTORY_H
 
+#include "migrate/old_levels.h"
 #include "tests/support/random/decided_log.h"
 
 /* The cluster rises to `first` in its first slots, and to `last` in the middle of the history. */

@@ -13,6 +13,7 @@
 #include "fs/pin_set.h"
 #include "fs/store/claims.h"
 #include "fs/tree_snapshot.h"
+#include "migrate/old_levels.h"
 
 enum {
     ADDED_VOTER = DECIDED_FOUNDERS + 1,

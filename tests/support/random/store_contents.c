@@ -13,6 +13,7 @@
 #include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/quota.h"
 #include "fs/store/tree_snapshots.h"
+#include "migrate/old_levels.h"
 #include "tests/support/random/reached.h"
 
 static bool has_snapshots(struct store_reader *r)

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/acl.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO

@@ -10,6 +10,7 @@
 
 #include "base/level.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

@@ -1,8 +1,7 @@
 #include <criterion/criterion.h>
 
-
-#include "base/level.h"
 #include "fs/store/read/writers.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

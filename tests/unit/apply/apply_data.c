@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "fs/store/chunk.h"
 #include "fs/store/stale.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/read/lock_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 /* Host 1 runs the services DATABASE and BYSTANDER, and falls silent. */

@@ -7,10 +7,10 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/maintenance/rebase.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/tree_snapshot_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_fixture.h"
 
 #define DAY_NS (NS_PER_S * 24 * 3600)

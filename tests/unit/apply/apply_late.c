@@ -9,11 +9,11 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/inode.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 enum { LATE = 1, OTHER, THIRD };

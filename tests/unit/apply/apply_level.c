@@ -9,6 +9,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define DAY  (UINT64_C(86400) * NS_PER_S)

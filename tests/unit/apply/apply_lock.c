@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/fsck.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 /* Three hosts. A process is (host, its number), and its handle of a file that number and the

@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/maintenance/rebase.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_fixture.h"
 
 static struct store_fixture f;

@@ -2,8 +2,8 @@
 
 #include <fcntl.h>
 
-#include "base/level.h"
 #include "fs/mark.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define HOUR_NS (3600 * NS_PER_S)

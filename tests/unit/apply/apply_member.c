@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

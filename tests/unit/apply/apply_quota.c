@@ -9,11 +9,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define BLOCK UINT64_C(4096)

@@ -6,10 +6,10 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/maintenance/rebase.h"
 #include "fs/store/read/quota_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 enum { OLD = 1, NEW, THIRD, REJOINED = 9 };

@@ -4,8 +4,8 @@
 #include <linux/fs.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

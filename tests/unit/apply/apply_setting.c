@@ -1,9 +1,9 @@
 /* The verdicts of the commands that set a setting or a quota. */
 #include <criterion/criterion.h>
 
-
 #include "base/level.h"
 #include "fs/tree_snapshot.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static const struct {

@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
+#include "migrate/old_levels.h"
 #include "migrate/store/old_commands.h"
 #include "tests/support/store_ops.h"
 

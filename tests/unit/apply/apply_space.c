@@ -8,9 +8,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "fs/store/space.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 enum { SIZE = 3 * CHUNK_SIZE };

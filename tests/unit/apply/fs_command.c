@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "migrate/store/old_commands.h"
 #include "tests/support/store_ops.h"
 

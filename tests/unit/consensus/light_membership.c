@@ -2,8 +2,8 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 
-#include "base/level.h"
 #include "consensus/state/membership.h"
+#include "migrate/old_levels.h"
 
 enum { VOTER = 1, LIGHT = 9, LIGHT_INDEX = 2, SLOT = 1000 };
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "consensus/state/membership.h"
+#include "migrate/old_levels.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
 

@@ -16,10 +16,10 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/fuse/look.h"
 #include "fs/store/claims.h"
 #include "fs/store/read/tree_snapshot_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/fetched_span.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"

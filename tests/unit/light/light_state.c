@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/disk.h"
-#include "base/level.h"
 #include "base/note.h"
+#include "migrate/old_levels.h"
 #include "rpc/codec.h"
 #include "state/cache_size.h"
 #include "state/config.h"

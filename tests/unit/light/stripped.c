@@ -3,8 +3,8 @@
 
 #include <criterion/criterion.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 struct encoded {

@@ -11,7 +11,6 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "base/level.h"
 #include "base/prng.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/store/maintenance/record_header.h"
@@ -19,6 +18,7 @@
 #include "fs/store/records/damage.h"
 #include "fs/store/records/tree.h"
 #include "fs/store/stub_transfer/stub_stream.h"
+#include "migrate/old_levels.h"
 #include "rpc/frame.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/store_checks.h"

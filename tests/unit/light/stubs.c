@@ -8,7 +8,6 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "base/level.h"
 #include "base/prng.h"
 #include "base/text/advice.h"
 #include "fs/store/light_digest.h"
@@ -17,6 +16,7 @@
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fetched_span.h"
 #include "tests/support/store_checks.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "node/members/comeback.h"
 #include "tests/support/store_fixture.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/disk.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "state/seen.h"
 
 static char dir[] = "/dev/shm/paxfs-incarnations-XXXXXX";

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 
 #include "base/clock.h"
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "node/node.h"
 #include "node/writebehind/writebehind.h"
 #include "tests/support/store_fixture.h"

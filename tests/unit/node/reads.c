@@ -5,8 +5,8 @@
 #include <sched.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/store/claims.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 struct ended {

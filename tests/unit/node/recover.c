@@ -9,10 +9,10 @@
 #include <unistd.h>
 
 #include "base/cursor.h"
-#include "base/level.h"
 #include "base/note.h"
 #include "state/config.h"
 #include "cli/offline/recover.h"
+#include "migrate/old_levels.h"
 #include "node/engine/store_thread.h"
 #include "state/wal/wal.h"
 #include "tests/support/cut_short.h"

@@ -13,6 +13,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "base/disk.h"
 #include "cli/offline/restore.h"
+#include "migrate/old_levels.h"
 #include "state/wal/wal.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/cut_short.h"

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "migrate/old_levels.h"
 #include "node/host/roster.h"
 #include "node/members/guest.h"
 #include "node/members/hello.h"

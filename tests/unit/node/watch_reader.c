@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/prng.h"
 #include "base/tally.h"
+#include "migrate/old_levels.h"
 #include "node/watch/watch_records.h"
 #include "rpc/admin.h"
 #include "tests/support/random/reached.h"

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "fs/store/maintenance/backup.h"
 #include "migrate/backup/old_whole.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/old_backups.h"
 #include "tests/support/store_ops.h"

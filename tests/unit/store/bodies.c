@@ -8,7 +8,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "base/prng.h"
 #include "fs/store/records/local.h"
 #include "fs/store/records/map.h"
@@ -17,6 +16,7 @@
 #include "fs/store/maintenance/scrub.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -60,7 +60,7 @@ static uint64_t file_of(struct store_fixture *in, const char *name, size_t size)
     return ino;
 }
 
-static void delete (const char *name)
+static void delete(const char *name)
 {
     uint64_t ino = store_fixture_find(&f, name);
     cr_assert_eq(op_unlink(&f, ROOT, name + 1).error, 0);
@@ -146,7 +146,7 @@ Test(bodies, no_value_exceeds_a_page_at_any_size)
         }
     }
     cr_expect(store_fixture_is_sound(&f));
-    delete ("/a");
+    delete("/a");
     cr_expect_eq(body_records(), 0);
 }
 
@@ -181,7 +181,7 @@ Test(bodies, long_links_and_attributes_are_read_in_one_piece)
     cr_expect(size == XATTR_VALUE_SIZE_MAX && memcmp(value, data, size) == 0);
     store_read_end(f.reader);
     op_removexattr(&f, ino, "user.a");
-    delete ("/link");
+    delete("/link");
     cr_expect_eq(body_records(), 0);
 }
 
@@ -201,7 +201,7 @@ Test(bodies, a_large_file_fills_scattered_free_pages)
     store_fixture_raise(&f, test_level(LEVEL_FIFTH));
     for (int i = 0; i < FILES; i += 2) {
         snprintf(name, sizeof name, "/%d", i);
-        delete (name);
+        delete(name);
         if (i % 100 == 0)
             store_fixture_checkpoint(&f);
     }
@@ -273,12 +273,12 @@ static void expect_shared_copies(uint64_t from)
     expect_data(from, data, CHUNK_SIZE + 5000);
     expect_data(second, data, MIB);
     cr_expect(store_fixture_is_sound(&f));
-    delete ("/from");
-    delete ("/second");
+    delete("/from");
+    delete("/second");
     memcpy(data + 10, "changed", sizeof "changed");
     expect_data(first, data, MIB);
     cr_expect_eq(body_records(), PIECES);
-    delete ("/first");
+    delete("/first");
     cr_expect_eq(body_records(), 0);
 }
 
@@ -488,7 +488,7 @@ Test(bodies, a_file_with_a_zeroed_page_can_be_overwritten_and_deleted)
     cr_assert_eq(op_write(&f, ino, 0, data, CHUNK_SIZE, 0).error, 0);
     expect_data(ino, data, 100000);
     zero_page(ino);
-    delete ("/a");
+    delete("/a");
     cr_expect_eq(body_records(), 0);
     cr_expect_eq(fsck_problems(), 0);
 }
@@ -521,7 +521,7 @@ Test(bodies, a_deletion_frees_exactly_the_pages_of_the_file)
         op_write(&f, gone, 4 * at + at / 32, "scattered", sizeof "scattered", 0);
         store_fixture_checkpoint(&f);
     }
-    delete ("/gone");
+    delete("/gone");
     cr_assert_eq(fsck_problems(), 0);
     settle();
     uint64_t size = store_file_size(f.store), again = file_of(&f, "again", 3 * MIB);
@@ -538,7 +538,7 @@ Test(bodies, a_reader_and_the_checkpoint_keep_a_deleted_file)
     struct store_reader *reader;
     cr_assert_eq(store_reader_new(f.store, &reader), 0);
     cr_assert_eq(store_read_begin(reader), 0);
-    delete ("/a");
+    delete("/a");
     file_of(&f, "b", 2 * MIB);
     struct iovec iov[STORE_IOV_MAX];
     int count = STORE_IOV_MAX;
@@ -649,7 +649,7 @@ Test(bodies, unlinking_a_large_file_or_reaping_a_copy_reads_no_data)
     uint64_t ino = file_of(&f, "a", 4 * MIB);
     copy(ino, file_of(&f, "b", 0), 4 * MIB);
     evict();
-    delete ("/b");
+    delete("/b");
     op_unlink(&f, ROOT, "a");
     op_forget(&f, ino);
     cr_expect_leq(pages_in_memory() * PAGE, MIB);

@@ -8,12 +8,12 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "base/level.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/catch_up/view.h"
 #include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
+#include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"

@@ -11,6 +11,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/environment.h"
 #include "fs/store/lmdb/format.h"
+#include "migrate/old_levels.h"
 #include "migrate/store/repage.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"

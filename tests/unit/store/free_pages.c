@@ -13,6 +13,7 @@
 #include "fs/store/records/body.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/map.h"
+#include "migrate/old_levels.h"
 #include "node/engine/store_thread.h"
 #include "tests/support/store_ops.h"
 

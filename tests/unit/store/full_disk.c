@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <sys/vfs.h>
 
-#include "base/level.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/local.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_ops.h"
 

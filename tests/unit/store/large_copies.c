@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "base/level.h"
 #include "fs/store/lmdb/lookahead.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"

@@ -9,7 +9,6 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "base/level.h"
 #include "base/prng.h"
 #include "fs/store/lmdb/transaction.h"
 #include "fs/store/maintenance/audit.h"
@@ -17,6 +16,7 @@
 #include "fs/store/reader.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/record.h"
+#include "migrate/old_levels.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/store_ops.h"
 

@@ -5,8 +5,8 @@
 #include <linux/fs.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 /* The tree: /x, /d, /d/f, /d/sub, /e, /e/g, /e/link (a second name of x). */

@@ -8,7 +8,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "base/prng.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/repair.h"
@@ -18,6 +17,7 @@
 #include "fs/store/records/kind_key.h"
 #include "fs/store/space.h"
 #include "fs/writebehind/write_buffer.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_copy.h"

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

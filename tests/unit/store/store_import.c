@@ -12,6 +12,7 @@
 
 #include "base/disk.h"
 #include "fs/store/records/state.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fs/store/snapshot_diff/tree_diff.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/store_ops.h"
 

@@ -8,7 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "cli/offline/restore.h"
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/fsck.h"
@@ -17,6 +16,7 @@
 #include "fs/store/maintenance/scrub.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/versions.h"
+#include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_ops.h"
@@ -349,7 +349,7 @@ Test(tree_snapshot_integrity, a_corrupt_key_does_not_make_a_snapshot_show_later_
     (void)past_version_key(&k, DB_XATTRS, key_of(file, "user.a", 6), slot);
     cr_assert_eq(store_read_begin(f.reader), 0);
     cr_assert_eq(store_snapshot_by_slot(f.reader, slot, &t), 0); /* verifies the same leaf */
-    store_fixture_flip(&f, k.bytes, k.size, VERSION_HEAD + 8); /* to "eser.a" */
+    store_fixture_flip(&f, k.bytes, k.size, VERSION_HEAD + 8);   /* to "eser.a" */
     struct store_reader *r = store_snapshot_view(f.reader, &t, &view);
     cr_expect_eq(store_getxattr(r, file, "user.a", &found, &size), -EBADMSG);
     store_read_end(f.reader);

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/read/tree_snapshot_query.h"
+#include "migrate/old_levels.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_ops.h"
 

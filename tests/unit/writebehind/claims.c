@@ -8,13 +8,13 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/inode.h"
 #include "fs/store/reader.h"
 #include "fs/store/maintenance/rebase.h"
 #include "fs/store/records/watermark.h"
+#include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
