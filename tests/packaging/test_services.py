@@ -1,5 +1,5 @@
 """The package under systemd, on test machines (machines.py)."""
-import json, os, re, tempfile
+import json, re, tempfile
 
 import hosts, seeds
 from failover_recipes import code_blocks
