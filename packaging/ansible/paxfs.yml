@@ -42,7 +42,12 @@
               *'"membership": '*) ;;
               *) printf '%s\n' "the daemon of $state does not respond, so its feature level is unknown" && return ;;
               esac
-              [ "${level:-1}" -ge $floor ] || printf '%s\n' "the daemon of $state runs at feature level ${level:-1}"
+              [ "${level:-1}" -lt $floor ] || return 0
+              case $report in
+              *'"membership": {"version": 0,'*) cause="does not have the state of its cluster yet, so its feature level is unknown" ;;
+              *) cause="runs at feature level ${level:-1}" ;;
+              esac
+              printf '%s\n' "the daemon of $state $cause"
           }
 
           obstacles() {
@@ -68,7 +73,8 @@
           For a state directory other than /var/lib/paxfs, add --state DIR to these commands.
           END
               ! echo "$found" | grep -q 'is unknown$' ||
-                  echo "paxfs: If the cluster is at feature level $floor, repeat the installation when paxfs status responds." >&2
+                  echo "paxfs: If paxfs upgrade shows feature level $floor on another host, repeat the installation when this host" \
+                      "works. Or run paxfs stop on this host only, install, and run paxfs start." >&2
               return 1
           )
           check_level || ! echo "paxfs: With Ansible, install $floor_version with the playbook of that version. After a stop" \

@@ -50,6 +50,28 @@ def the_package_upgrades_a_cluster_that_the_last_release_has_raised(package):
 
 
 @test(needs=package, limit=900)
+def a_reinstallation_does_not_start_a_host_whose_cluster_may_still_run_below_the_floor(package):
+    with hosts(2, package) as cluster:
+        first, second = cluster
+        start_cluster(first, second)
+        printed = first.run("dpkg -r paxfs && %s && ! pgrep -x paxfsd" % PACKAGE, timeout=240).output
+        check("was not started" in printed and "install paxfs\npaxfs: 1.1.0 instead" in printed, printed)
+        first.run("grep -x version=15 /var/lib/paxfs/config")
+        second.run("paxfs stop && " + PACKAGE, timeout=240)
+        run_on_all(cluster, "paxfs start")
+        check_migrated(cluster)
+
+
+@test(needs=package, limit=900)
+def a_host_of_the_last_release_without_state_is_told_to_stop_alone(package):
+    with hosts(1, package) as (machine,):
+        machine.run("paxfs init --name a --cluster a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 && paxfs start")
+        printed = machine.run(PACKAGE, expect=1, timeout=120).output
+        check("does not have the state of its cluster yet" in printed and "on this host only" in printed, printed)
+        machine.run("paxfs stop && %s && paxfs start" % PACKAGE, timeout=240)
+
+
+@test(needs=package, limit=900)
 def each_running_daemon_is_found_and_named(package):
     """None of them has a mount, a unit or a usual path. The last one is at the floor."""
     with hosts(1, package) as (machine,):

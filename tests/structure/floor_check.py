@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Check that packaging/preinst has the floor of base/level.h, and that the playbook has the same check."""
+"""Check that the scripts of the packages have the floor of base/level.h, and that the playbook has the same check."""
 import pathlib, re, sys, textwrap
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -16,8 +16,10 @@ def main() -> None:
     floor = "LEVEL_FLOOR"
     while not floor.isdigit():
         floor = find(rf"\b{floor} = (\w+)", "base/level.h")
-    if find(r"^floor=(\d+) ", "packaging/preinst") != floor:
-        sys.exit(f"packaging/preinst needs floor={floor}, and the version of that feature level")
+    version = find(r'^#define FLOOR_RELEASE "(.*?)"', "base/level.h")
+    for script in "packaging/preinst", "packaging/postinst":
+        if find(r"^(floor=\d+ floor_version=[\d.]+)", script) != f"floor={floor} floor_version={version}":
+            sys.exit(f"{script} needs floor={floor} floor_version={version}")
     check = r"(^ *floor=.*?^ *\)$)"
     if textwrap.dedent(find(check, "packaging/ansible/paxfs.yml")) != find(check, "packaging/preinst"):
         sys.exit("packaging/ansible/paxfs.yml has an outdated copy of the check in packaging/preinst; copy it again")
