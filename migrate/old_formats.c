@@ -17,6 +17,7 @@ static const uint32_t first_levels[PART_COUNT] = {
     [PART_LOCAL_TABLES] = 5,
     [PART_LIGHT_DIGEST] = 14,
     [PART_ROOT_TIMES] = 15,
+    [PART_FOUNDING_LEVEL] = 16,
 
     [PART_SNAPSHOT_BACKUPS] = 6,
     [PART_FRAMES] = 8,

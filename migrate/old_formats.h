@@ -20,7 +20,8 @@ enum format_part {
     /* The store. */
     PART_LOCAL_TABLES, /* the bodies of large records, and the range sums */
     PART_LIGHT_DIGEST,
-    PART_ROOT_TIMES, /* of a root directory that was never modified */
+    PART_ROOT_TIMES,     /* of a root directory that was never modified */
+    PART_FOUNDING_LEVEL, /* a cluster can begin at this level, so slot 1 dates its root */
     /* Backups. */
     PART_SNAPSHOT_BACKUPS,
     PART_FRAMES,

@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/members.h"
+#include "migrate/old_formats.h"
 #include "migrate/store/old_rise.h"
 
 /* ---- the level ---- */
@@ -89,5 +90,6 @@ int apply_time(struct store *s, uint64_t slot, uint64_t proposed_ns)
     int rc = goes_back ? go_back(s, proposed_ns) : 0;
     /* A slot adopted from a previous leader may have an earlier time than the slot before it. */
     s->meta.time_ns = proposed_ns > s->meta.time_ns ? proposed_ns : s->meta.time_ns + 1;
-    return rc == 0 && slot == 1 && m->level >= LEVEL_FLOOR ? date_new_root(s) : rc;
+    bool dates_root = slot == 1 && old_format_has(m->level, PART_FOUNDING_LEVEL);
+    return rc == 0 && dates_root ? date_new_root(s) : rc;
 }

@@ -2,7 +2,8 @@
 """Check that only migrate/ knows the feature levels below LEVEL_FLOOR and the releases that had them.
 
 No other source may use the name or the number of such a level, name such a release, or include the header with the
-names. The tests, the benchmarks and the manual are not checked."""
+names. The code that decides what is stored may not use LEVEL_FLOOR either, because an old log must apply in the same way
+after the floor has risen. The tests, the benchmarks and the manual are not checked."""
 import os
 import re
 import sys
@@ -15,6 +16,7 @@ sys.path.append(str(ROOT / "scripts"))
 from reference_parts.layers import OTHER_FOLDERS, SOURCE_FOLDERS
 
 FOLDERS = sorted({*SOURCE_FOLDERS, *OTHER_FOLDERS} - {"migrate", "tests", "bench"})
+STORING = "consensus/", "fs/apply/", "fs/store/", "backup/"
 OLD_NAMES = "migrate/old_levels.h"
 
 # For each file, the findings that it may contain.
@@ -94,6 +96,9 @@ def main() -> int:
     status = 0
     for source in sources():
         name, text = str(source.relative_to(ROOT)), source.read_text(errors="replace")
+        if name.startswith(STORING) and "LEVEL_FLOOR" in text:
+            print(f"{name} uses LEVEL_FLOOR, which rises at each release; add a row to a table in migrate/ instead")
+            status = 1
         for found in sorted(past.find(text), key=lambda found: found.start()):
             finding = " ".join(found[0].split())
             unused.discard((name, finding))
