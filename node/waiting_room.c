@@ -31,11 +31,14 @@ void waiting_room_init(struct waiting_room *w, struct host *h, waiting_handler *
 
 bool waiting_room_takes_change(struct waiting_room *w, struct request *r)
 {
-    if (atomic_load(&w->is_open))
+    /* A resent call must meet its inherited command before the takeover ends, or it runs twice. */
+    if (atomic_load(&w->is_open) ||
+        (r->call && writebehind_has_call(w->host->writebehind, r->call)))
         return false;
     pthread_mutex_lock(&w->lock);
     bool waits = !atomic_load(&w->is_open) && !r->cancelled;
     if (waits) {
+        r->skips_room_wait = true; /* the loop submits it */
         DL_APPEND(w->changes, r);
         request_set_wait(r, WAIT_READ_INDEX);
     }

@@ -2,8 +2,8 @@
  * can serve them. That is once it has reached LEVEL_FLOOR (node/members/migration.h), and has
  * applied the first slot, which dates the root directory of a new cluster.
  *
- * No other module therefore meets a feature level below the floor on behalf of a user. A call waits
- * as it does without a quorum, and an admin request fails at its usual deadline. */
+ * A call waits as it does without a quorum, and an admin request fails at its usual deadline. Only
+ * what needs no quorum continues, such as stale reads, statfs and the status. */
 #ifndef NODE_WAITING_ROOM_H
 #define NODE_WAITING_ROOM_H
 

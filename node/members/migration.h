@@ -4,7 +4,7 @@
  * Each host has a checkpoint at a different slot, and a log whose end may be undecided. So the
  * hosts first do what they do at any start: they elect a leader, decide the open slots, catch up,
  * and send their saved changes. They apply these commands by the old rules (migrate/README.md), and
- * serve no user meanwhile (node/waiting_room.h). The leader then submits an FS_RAISE_LEVEL.
+ * let users wait meanwhile (node/waiting_room.h). The leader then submits an FS_RAISE_LEVEL.
  *
  * Unlike the raise of node/members/levels.h, this one needs no promises, and so only a quorum.
  * Every daemon marks its state directory with the floor before it votes, and connects to no program
