@@ -143,7 +143,6 @@ static void tick_frontend(void *node)
         return;
     if (h->mount.frontend)
         frontend_tick(h->mount.frontend, clock_now_ns());
-    n->inode_reports.may_overlap = true;
     if (h->driver && h->stop_phase == STOP_NOT && !h->room.is_short)
         inode_reports_tick(&n->inode_reports);
 }

@@ -99,7 +99,7 @@ bool inode_reports_are_releasing(const struct inode_reports *r)
 
 void inode_reports_tick(struct inode_reports *r)
 {
-    bool is_second = r->may_overlap && atomic_load(&r->forgets[0].in_flight);
+    bool is_second = atomic_load(&r->forgets[0].in_flight);
     send_report(r, &r->forgets[is_second ? 1 : 0], FS_FORGET);
     send_report(r, &r->read, FS_READ);
 }

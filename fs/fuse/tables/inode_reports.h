@@ -23,7 +23,6 @@ struct inode_reports {
     struct inode_refs *inodes;
     void (*submit)(void *context, struct request *r); /* must not block */
     void *context;
-    bool may_overlap; /* allows the second FS_FORGET; set by the thread that ticks */
     struct inode_report {
         _Atomic bool in_flight;
         enum fs_op op;
