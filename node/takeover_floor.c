@@ -17,6 +17,8 @@ static const char *find_obstacle(const struct takeover_state *e, uint32_t level)
 {
     if (e->floor >= LEVEL_FLOOR)
         return nullptr;
+    if (level == 0)
+        return "this host does not know the feature level at which it was served";
     if (level < LEVEL_FLOOR)
         return "the cluster must first be migrated";
     if (!e->has_current_services)
