@@ -5,7 +5,7 @@ import memory
 from archives import Archive
 from backups import Restored, backup
 from files import read
-from harness import PAXFS, check, run, test, wait_until
+from harness import MOUNT, PAXFS, check, run, test, wait_until
 from light_member import CHUNK, create, repeating
 from releases import NINTH
 from transfers import await_patch, outrun_logs, prepare
@@ -36,11 +36,13 @@ def light_digests_agree_after_scans_under_load(c):
             for index in 0, 2 * SCAN_STEP - 1:
                 os.pwrite(f.fileno(), os.urandom(9), index * CHUNK)
 
-    Archive(c, "chunks", NINTH)
+    archive = Archive(c, "chunks", NINTH)
     for k in 1, 2, 3:
         run(PAXFS, "fsck", c.state(k))
-    c.dev("up", 3)
+    archive.start_daemon(1) # the scan begins with the end of the migration, for which the load is already waiting
+    run(MOUNT, c.state(1), c.mnt(1))
     with repeating(change_both_ends, lambda: run(memory.FSX, c.mnt(1), "--seconds", 1)):
+        c.dev("up", 3)
         run(PAXFS, "snapshot", "create", "before", "--state", c.state(1))
         check_light_digests(c.state(1))
         run(PAXFS, "compact", "--state", c.state(2))

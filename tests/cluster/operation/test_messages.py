@@ -145,28 +145,33 @@ def the_log_advises_a_command_for_its_own_filesystem(c):
     check("paxfs config set http ADDR --state " + c.state(1) in c.log(1), c.log(1))
 
 
-def relay_without_members(listener, path):
-    """Hides the key `member` in replies, which a daemon of 0.14.1 does not send."""
+@test(verify=False)
+def a_fenced_host_prints_its_own_remedy_at_its_start(c):
+    for name in "n2", "n3":
+        paxfs(c, 1, "fence", name)
+    wait_until(lambda: "n3" in reasons(c, 3).get("host_fenced", ""), 20, "n3 knows of its fence")
+    says(paxfs(c, 3, "start", expect=1), "unfence n3", "unfence n2")
+
+
+def relay_misspelled(listener, path):
+    """Misspells the method `locks`, which the daemon then lacks."""
     while True:
         with listener.accept()[0] as client, socket.socket(socket.AF_UNIX) as daemon:
             daemon.connect(path)
             request = client.recv(1 << 20)
             if request:
-                daemon.sendall(request)
-                client.sendall(daemon.recv(1 << 20).replace(b"\xa6member", b"\xa6hidden"))
+                daemon.sendall(request.replace(b"\xa5locks", b"\xa5other"))
+                client.sendall(daemon.recv(1 << 20))
 
 
-@test(verify=False)
-def with_an_old_daemon_a_fenced_host_prints_its_own_remedy(c):
-    for name in "n2", "n3":
-        paxfs(c, 1, "fence", name)
-    wait_until(lambda: "n3" in reasons(c, 3).get("host_fenced", ""), 20, "n3 knows of its fence")
-    public, real = c.state(3, "admin.sock"), c.state(3, "real.sock")
+@test(nodes=1)
+def a_request_that_the_daemon_lacks_names_the_remedy(c):
+    public, real = c.state(1, "admin.sock"), c.state(1, "real.sock")
     os.rename(public, real)
     try:
         listener = socket.create_server(public, family=socket.AF_UNIX)
-        threading.Thread(target=relay_without_members, args=(listener, real), daemon=True).start()
-        says(paxfs(c, 3, "start", expect=1), "unfence n3", "unfence n2")
+        threading.Thread(target=relay_misspelled, args=(listener, real), daemon=True).start()
+        says(paxfs(c, 1, "locks", expect=1), "to start the installed version, run paxfs restart")
     finally:
         os.rename(real, public)
 

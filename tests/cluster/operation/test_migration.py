@@ -61,12 +61,10 @@ def a_migration_serves_nothing_before_its_quorum_and_an_absent_host_follows(c):
     output = run(PAXFS, "snapshot", "create", "early", "--state", c.state(3), expect=1).output
     check("migrat" in output or "majority" in output, output)
 
-    # Each of these fails at feature level 6.
-    waiting = [subprocess.Popen(command) for command in
-               ([PAXFS, "config", "set", "stale-access", "root", "--state", c.state(3)],
-                ["sh", "-c", "cd %s && echo one >file && truncate -s 2 file && flock file true" % c.mnt(3)])]
+    waiting = [subprocess.Popen(["sh", "-c", line, "sh", c.mnt(3)]) for line in
+               ('touch "$1"', 'cd "$1" && echo one >file && truncate -s 2 file && flock file true')]
     launch(c, 1)
-    check([harness.wait_end(p, 60) for p in waiting] == [0, 0], "a waiting call or command has failed")
+    check([harness.wait_end(p, 60) for p in waiting] == [0, 0], "a waiting call has failed")
     check(level(c, 3) == LEVEL and "migrating" not in reasons(c, 3), "the migration has not finished")
     check("early" not in run(PAXFS, "snapshot", "list", "--state", c.state(3)).output, "a failed command took effect")
     os.mkdir(c.mnt(2))
@@ -74,6 +72,20 @@ def a_migration_serves_nothing_before_its_quorum_and_an_absent_host_follows(c):
     with open(c.mnt(2, "file")) as f:
         check(f.read() == "on" and level(c, 2) == LEVEL, "the absent host has not followed")
     check_no_quarantine(c)
+
+
+@test(up=False, alone=True)
+def a_migration_delays_a_command_that_the_old_level_would_reject(c):
+    extract(c, LEVEL_1)
+    for k in 1, 2:
+        launch_and_await(c, k)
+        c.signal(k, signal.SIGSTOP)
+    launch_and_await(c, 3)
+    with subprocess.Popen([PAXFS, "snapshot", "create", "first", "--state", c.state(3)]) as command:
+        for k in 1, 2:
+            c.signal(k, signal.SIGCONT)
+        check(harness.wait_end(command, 30) == 0, "the command has failed")
+    c.dev("up", 3)
 
 
 @test(up=False, alone=True)
