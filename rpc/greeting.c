@@ -11,7 +11,7 @@
 /* Unlike transport_outdated, this does not stop the refused daemon. One host that is upgraded too
  * early must not stop the other members, which can still serve the files. */
 static const char below_floor[] =
-    "the refused host's paxfs is too old to connect to the newer version: upgrade it there";
+    "one of the two hosts has a paxfs that is too old for the other; upgrade the older one";
 
 static struct peer_seen seen_of(const struct transport *t, uint32_t index)
 {

@@ -23,8 +23,9 @@ const char *old_cluster_advise(char out[ADVICE_SIZE])
     return advice_format(
         out,
         "the cluster is below feature level %d, so a host that starts the installed version would "
-        "leave it. Either stop all hosts with %s, install this version on each, and start all "
-        "hosts with %s; or first upgrade all hosts to " FLOOR_RELEASE
-        ", and let the feature level rise",
-        LEVEL_FLOOR, COMMAND("stop"), COMMAND("start"));
+        "leave it, even after a crash or a reboot. Either take a backup, stop all hosts with %s, "
+        "install this version on each, and start all hosts with %s; or first upgrade all hosts "
+        "to " FLOOR_RELEASE ", including this one, and run %s. See \"Older clusters\" in "
+        "docs/UPGRADING.md",
+        LEVEL_FLOOR, COMMAND("stop"), COMMAND("start"), COMMAND("upgrade finish"));
 }

@@ -15,6 +15,7 @@
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/host.h"
+#include "cli/common/old_cluster.h"
 #include "cli/common/report.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
@@ -200,14 +201,19 @@ int starting_report(const char *verb, const char *state_dir, const char *news)
         advice_print(stdout, "%s", news);
     if (!has_status)
         return 0;
-    bool is_impaired = has_own_problem(&status.result);
-    if (is_impaired)
+    bool is_old = old_cluster_is_running(&status.result);
+    bool is_impaired =
+        has_own_problem(&status.result) || asking_has_reason(&status.result, "migrating");
+    if (is_old)
+        complain("warning: the previous daemon is still running; %s",
+                 old_cluster_advise((char[ADVICE_SIZE]){}));
+    else if (is_impaired)
         render_reasons(stdout, &status.result);
     bool has_moved = report_changed_address(verb, state_dir, &status.result);
     admin_response_deinit(&status);
     if (has_moved)
         return -EADDRNOTAVAIL;
-    if (!is_impaired && !report_quorum(state_dir, 0))
+    if (!is_old && !is_impaired && !report_quorum(state_dir, 0))
         mention_advertised_port(state_dir);
     fflush(stdout);
     char dir[PATH_MAX];

@@ -33,13 +33,13 @@ def restart_refuses_to_take_a_host_out_of_a_cluster_below_the_floor(c: harness.C
     host = up_below_floor(c)
     pid = c.pid(1)
     host.install(os.path.dirname(harness.PAXFS))
-    for output in paxfs(c, 1, "restart", expect=1).output, paxfs(c, 1, "upgrade").output:
+    for output in paxfs(c, 1, "restart", expect=1).output, paxfs(c, 1, "upgrade").output, paxfs(c, 1, "start").output:
         check(all(way in output for way in BOTH_WAYS), output)
     check(c.pid(1) == pid and c.status(1)["participating"], "the daemon was restarted")
 
     for k in 1, 2:
         paxfs(c, k, "stop")
-    paxfs(c, 1, "start")
+    check("migrating" in paxfs(c, 1, "start").output, "the start does not mention the migration")
     output = paxfs(c, 1, "upgrade").output
     check("migrating" in output and "downgraded" not in output and BOTH_WAYS[1] not in output, output)
     pid = c.pid(1)
