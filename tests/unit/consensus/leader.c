@@ -107,7 +107,7 @@ Test(leader, counts_its_lease_from_the_sending_of_the_heartbeat)
     leader_on_heartbeat_ack(&leader, 0, &m, &v);
     cr_expect_not(leader_may_serve(&leader, &v), "one of three");
     leader_on_heartbeat_ack(&leader, 1, &m, &v);
-    v.now_ns = 1000 + LEASE_COUNTED_NS - 1;
+    v.now_ns = 1000 + LEASE_COUNTED(LEASE_SHORT_NS) - 1;
     cr_expect(leader_may_serve(&leader, &v));
     v.now_ns++;
     cr_expect_not(leader_may_serve(&leader, &v));

@@ -71,7 +71,7 @@ Test(light_config, a_full_member_has_no_new_line)
     cr_expect_not(config_is_light(dir));
     cr_expect_not(config_contains("light"));
     cr_assert_eq(config_load(dir, &c, error, sizeof error), 0, "%s", error);
-    cr_expect_lt(c.level, LEVEL_FOURTEENTH);
+    cr_expect_eq(c.level, LEVEL_FLOOR);
 }
 
 static void expect_cache_size(const char *expected)
