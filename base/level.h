@@ -21,6 +21,10 @@ enum {
     LEVEL_FLOOR = 16,
     /* That of version 2.0. Each of its features is described here, and gets a name for it. */
     LEVEL_BEGUN = 17,
+    LEVEL_LOST_CHUNKS = LEVEL_BEGUN,
+    LEVEL_LOST_LOCKS = LEVEL_BEGUN,
+    LEVEL_ABSENT_FILES = LEVEL_BEGUN,
+    LEVEL_RENAME_EVENTS = LEVEL_BEGUN,
     /* The highest feature level that users run. */
     LEVEL_FINISHED = LEVEL_FLOOR,
 };

@@ -51,6 +51,8 @@ class Sequence:
     def run(self, function):
         seeds.begin(full_name(self.module, function).partition("@")[0], seeds.of(function))
         documents.begin_test(self.results, full_name(self.module, function))
+        if function.unfinished:
+            os.environ["PAXFS_UNFINISHED"] = "1"
         if function.needs:
             self.run_with_needs(function)
         else:

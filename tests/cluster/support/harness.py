@@ -602,7 +602,7 @@ def scratch_directory():
     return tempfile.mkdtemp(dir=os.environ["PAXFS_TEST_DIR"])
 
 
-def test(shared=False, nodes=3, up=True, verify=True, limit=120, alone=None, needs=None):
+def test(shared=False, nodes=3, up=True, verify=True, limit=120, alone=None, needs=None, unfinished=False):
     """A test is a function of one Cluster; its name is the sentence it proves.
     shared: one cluster for all shared tests of a file. limit: seconds, then it has failed; as of
     wait_until().
@@ -610,9 +610,10 @@ def test(shared=False, nodes=3, up=True, verify=True, limit=120, alone=None, nee
     alone: whether no other test may run meanwhile, as it judges how long something takes, or changes
     this machine; None: what its file says by TIMED.
     needs: a function that takes the Cluster, which is not started, and returns a context manager. The test then
-    receives the value of that context manager instead."""
+    receives the value of that context manager instead.
+    unfinished: all programs that the test starts support the feature level LEVEL_BEGUN."""
     def mark(function):
-        function.is_test, function.needs = True, needs
+        function.is_test, function.needs, function.unfinished = True, needs, unfinished
         function.shared, function.nodes, function.up = shared, nodes, up
         function.verify, function.limit, function.alone = verify, limit, alone
         return function
