@@ -122,7 +122,8 @@ static int attach_locked(struct volume_job *j, const struct volume_entry *e,
     bool is_exclusive = e->info.options.is_exclusive || flags & VOLUME_EXCLUSIVE;
     if (flags & VOLUME_SINGLE || (is_exclusive && !(flags & VOLUME_READ_ONLY)))
         flags |= USER_OWNS;
-    if (users_prune(j, j->name, users) < 0)
+    /* A container that fails to start needs its volume too. */
+    if (users_prune(j, j->name, users) < 0 || hosts_record(j, e, users->dir) < 0)
         return -1;
     const struct volume_user *previous = users_find(j, users);
     bool is_new = !previous;

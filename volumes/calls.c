@@ -165,6 +165,17 @@ enum volume_code volume_remove(struct volumes *v, const char *name, struct volum
     return job_run(v, &j, error);
 }
 
+enum volume_code volume_remove_if_last(struct volumes *v, const char *name,
+                                       struct volume_error *error)
+{
+    struct volume_job j = {.run = trash_run_remove,
+                           .is_change = true,
+                           .frees_space = true,
+                           .spares_other_hosts = true};
+    set_names(&j, name, nullptr);
+    return job_run(v, &j, error);
+}
+
 enum volume_code volume_list_removed(struct volumes *v, const char *name, struct volume_list *list,
                                      struct volume_error *error)
 {

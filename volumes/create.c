@@ -117,10 +117,7 @@ static int fill(struct volume_job *j, const struct volume_entry *source, struct 
         return -1;
     if (fchown(e->data, o->uid, o->gid) < 0 || fchmod(e->data, o->mode) < 0)
         return job_fail_errno(j, "set its owner and mode");
-    if (entry_protect(j, e) < 0)
-        return -1;
-    return mkdirat(e->dir, USERS_DIR, 0700) < 0 ? job_fail_errno(j, "create a directory")
-                                                : entry_save(j, e);
+    return entry_protect(j, e) < 0 || hosts_init(j, e) < 0 ? -1 : entry_save(j, e);
 }
 
 /* Also succeeds if the name was taken meanwhile. */

@@ -123,25 +123,36 @@ int requests_check_ownership(struct volume_job *j, int rc, const struct ownershi
     return job_fail(j, VOLUME_UNAVAILABLE, "%s", o->error);
 }
 
-static void fetch_members(struct volume_job *j)
+static void append_host(struct volume_hosts *hosts, const char *name)
+{
+    text_copy(hosts->names[hosts->count++], sizeof hosts->names[0], name);
+}
+
+int requests_refresh_members(struct volume_job *j)
 {
     struct admin_response response;
-    struct volume_hosts *members = &j->members;
-    j->fenced.count = 0;
+    j->members.count = j->fenced.count = j->data_hosts.count = 0;
     if (requests_call(j, "catch_up", NULL, &response) < 0)
-        return;
+        return -1;
     admin_response_deinit(&response);
     if (requests_call(j, "status", NULL, &response) < 0)
-        return;
+        return -1;
     const msgpack_object_array *list = admin_get_array(&response.result, "members");
-    for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++) {
-        admin_get_text(&list->ptr[members->count], "name", members->names[members->count],
-                       sizeof members->names[0], "");
-        if (admin_get_bool(&list->ptr[members->count], "fenced", false))
-            text_copy(j->fenced.names[j->fenced.count++], sizeof j->fenced.names[0],
-                      members->names[members->count]);
+    for (uint32_t i = 0; i < list->size && i < MEMBERS_MAX; i++) {
+        char name[MEMBER_NAME_MAX + 1];
+        admin_get_text(&list->ptr[i], "name", name, sizeof name, "");
+        append_host(&j->members, name);
+        if (admin_get_bool(&list->ptr[i], "fenced", false))
+            append_host(&j->fenced, name);
+        if (!admin_get_bool(&list->ptr[i], "arbiter", false))
+            append_host(&j->data_hosts, name);
     }
     admin_response_deinit(&response);
+    if (j->members.count > 0)
+        return 0;
+    return job_fail(j, VOLUME_UNAVAILABLE,
+                    "this host does not know the members; see %s, then try again",
+                    COMMAND("status"));
 }
 
 /* Only a fresh list proves that a host has left, because it may have just joined. */
@@ -149,9 +160,7 @@ bool requests_has_left(struct volume_job *j, const char *host)
 {
     if (volume_hosts_contain(&j->members, host))
         return false;
-    j->members.count = 0;
-    fetch_members(j);
-    return j->members.count > 0 && !volume_hosts_contain(&j->members, host);
+    return requests_refresh_members(j) == 0 && !volume_hosts_contain(&j->members, host);
 }
 
 /* The change of a volume needs a fresh list, because the host may have returned meanwhile. */
@@ -160,7 +169,7 @@ bool requests_is_fenced(struct volume_job *j, const char *host)
     if (j->is_change && j->name[0] && volume_hosts_contain(&j->fenced, host))
         j->members.count = 0;
     if (j->members.count == 0)
-        fetch_members(j);
+        (void)requests_refresh_members(j);
     return volume_hosts_contain(&j->fenced, host);
 }
 

@@ -36,15 +36,29 @@ int trash_cancel(struct volume_job *j, const char *name)
     return rc;
 }
 
+/* Prefers a user on this host. */
+static const struct volume_user *find_user(const struct volume_users *users)
+{
+    const struct volume_user *found = nullptr;
+    for (size_t i = 0; i < users->count; i++)
+        if (!users->items[i].is_released && (!found || users->items[i].is_local))
+            found = &users->items[i];
+    return found;
+}
+
+/* The hosts are read after the users, so a host whose user has just detached is on record. This
+ * host withdraws even while another one runs a container, whose removal can then be the last. */
 static int check_unused(struct volume_job *j, struct volume_entry *e)
 {
     struct volume_users users;
     int rc = users_open(j, e, LOCK_EX, &users);
     if (rc == 0)
         rc = users_prune(j, j->name, &users);
-    for (size_t i = 0; rc == 0 && i < users.count; i++)
-        if (!users.items[i].is_released)
-            rc = users_fail_in_use(j, &users.items[i]);
+    const struct volume_user *user = rc == 0 ? find_user(&users) : nullptr;
+    if (rc == 0 && j->spares_other_hosts && !(user && user->is_local))
+        rc = hosts_withdraw(j, e, users.dir);
+    if (user && (rc == 0 || j->error.code == VOLUME_IN_USE))
+        rc = users_fail_in_use(j, user);
     users_close(&users);
     return rc;
 }

@@ -82,7 +82,7 @@ static int read_records(const struct volume_job *j, struct volume_users *users)
     users->items = calloc(list.count + 1, sizeof *users->items);
     int error = users->items ? 0 : ENOMEM;
     for (size_t i = 0; error == 0 && i < list.count; i++) {
-        if (list.names[i][0] == '.')
+        if (list.names[i][0] == '.' || strstr(list.names[i], WAIVER))
             continue;
         if (read_record(j, users->dir, list.names[i], &users->items[users->count]) < 0)
             error = errno;
@@ -280,8 +280,13 @@ int users_prune(struct volume_job *j, const char *name, struct volume_users *use
 static int release(struct volume_job *j, struct volume_entry *e)
 {
     struct volume_users users;
-    bool is_found = false;
-    int rc = users_open(j, e, 0, &users) < 0 ? -1 : job_check_wanted(j);
+    struct volume_hosts on_record = {};
+    int rc = users_open(j, e, 0, &users);
+    if (rc == 0 && users.dir >= 0)
+        rc = hosts_find(j, e, users.dir, &on_record);
+    if (rc == 0)
+        rc = job_check_wanted(j);
+    bool is_found = false, is_on_record = volume_hosts_contain(&on_record, j->member);
     for (size_t i = 0; rc == 0 && i < users.count; i++) {
         const struct volume_user *u = &users.items[i];
         char file[sizeof u->file + sizeof RELEASED];
@@ -293,8 +298,10 @@ static int release(struct volume_job *j, struct volume_entry *e)
             !directory_is_gone())
             rc = job_fail_errno(j, "release a user");
     }
+    if (rc == 0 && is_on_record)
+        rc = hosts_waive(j, users.dir, j->member);
     users_close(&users);
-    if (rc == 0 && !is_found)
+    if (rc == 0 && !is_found && !is_on_record)
         return job_fail(j, VOLUME_NOT_FOUND, "host %s does not use it; see %s", j->member,
                         COMMAND("volume list"));
     return rc;

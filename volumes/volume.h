@@ -196,6 +196,11 @@ enum volume_code volume_set_shared(struct volumes *v, const char *name, bool is_
                                    struct volume_info *info, struct volume_error *error);
 /* Fails with VOLUME_IN_USE if any host uses the volume. Its snapshots remain. */
 enum volume_code volume_remove(struct volumes *v, const char *name, struct volume_error *error);
+/* For a caller that knows only the containers of this host. Also fails with VOLUME_IN_USE while
+ * another member has the volume on record: it has created or attached the volume, and has not made
+ * this call since. */
+enum volume_code volume_remove_if_last(struct volumes *v, const char *name,
+                                       struct volume_error *error);
 
 /* @name is a name, an ID, or NULL for all. */
 enum volume_code volume_list_removed(struct volumes *v, const char *name, struct volume_list *list,
@@ -246,7 +251,7 @@ enum volume_code volume_set_group(struct volumes *v, const char *name, uint32_t 
 /* Succeeds if @user is not attached. */
 enum volume_code volume_detach(struct volumes *v, const char *name, const char *user,
                                struct volume_error *error);
-/* Detaches all users on @host. */
+/* Detaches all users on @host, and takes it off the record (see volume_remove_if_last()). */
 enum volume_code volume_release(struct volumes *v, const char *name, const char *host,
                                 struct volume_error *error);
 

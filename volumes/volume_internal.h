@@ -23,6 +23,7 @@
 #define USERS_DIR     "users"
 #define SETTINGS      "settings"
 #define RESTORING     "restoring"
+#define WAIVER        ".waiver.released" /* the suffix of a file in USERS_DIR; see hosts.c */
 
 /* ---- job.c: runs each call in a thread ---- */
 
@@ -40,7 +41,7 @@ struct volume_job {
     char new_name[VOLUME_NAME_MAX + 1], user[VOLUME_USER_MAX + 1], member[MEMBER_NAME_MAX + 1];
     struct volume_options options;
     unsigned flags;
-    bool only_grows, keeps_previous, is_unique;
+    bool only_grows, keeps_previous, is_unique, spares_other_hosts;
     uint64_t retention_s, listed_ns;
     volume_restorer *restorer;
 
@@ -49,9 +50,10 @@ struct volume_job {
     struct volume_list list;
 
     struct volumes_host host;
-    struct volume_hosts members; /* empty: not fetched yet */
-    struct volume_hosts fenced;  /* among `members` */
-    uint64_t began_ns;           /* when the call was made */
+    struct volume_hosts members;    /* empty: not fetched yet */
+    struct volume_hosts fenced;     /* among `members` */
+    struct volume_hosts data_hosts; /* `members` without arbiters */
+    uint64_t began_ns;              /* when the call was made */
     unsigned early_purges;
     uint64_t available_bytes, missing_bytes; /* before a restore that was too large */
     bool is_estimate, ignores_estimate;      /* as in struct volume_restore */
@@ -141,6 +143,8 @@ int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *
 int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes);
 /* Turns the result of a function of volumes/ownership.h into that of a job. */
 int requests_check_ownership(struct volume_job *j, int rc, const struct ownership *o);
+/* Fetches the job's lists of members again. */
+int requests_refresh_members(struct volume_job *j);
 /* Whether @host is known not to be a member. */
 bool requests_has_left(struct volume_job *j, const char *host);
 /* Whether `paxfs fence` is known to have stopped the mount of @host. */
@@ -251,6 +255,20 @@ int users_delete(struct volume_job *j, const struct volume_users *users,
 void users_summarize(const struct volume_users *users, struct volume_info *info);
 int users_fail_in_use(struct volume_job *j, const struct volume_user *user);
 int users_run_release(struct volume_job *j);
+
+/* ---- hosts.c: the hosts that have a volume on record; @users_dir is its USERS_DIR ---- */
+
+/* Creates the directories of a new volume's records, with only this host on record. */
+int hosts_init(struct volume_job *j, const struct volume_entry *e);
+/* Puts this host on record. Needs the lock. */
+int hosts_record(struct volume_job *j, const struct volume_entry *e, int users_dir);
+/* Takes @host off the record, until its next attach. */
+int hosts_waive(struct volume_job *j, int users_dir, const char *host);
+int hosts_find(struct volume_job *j, const struct volume_entry *e, int users_dir,
+               struct volume_hosts *found);
+/* Succeeds if no other host is on record. Otherwise takes this host off the record, and fails with
+ * VOLUME_IN_USE. Needs the lock. */
+int hosts_withdraw(struct volume_job *j, const struct volume_entry *e, int users_dir);
 
 /* ---- guard.c: bars ---- */
 

@@ -71,11 +71,13 @@ def the_commands_of_the_manual_work_and_no_engine_removes_a_volume_that_another_
         refused(second, "podman volume reload && podman volume prune -f", user)
         check(first.run(fetch).output == "served\n", "the service has lost its file")
         listed = set(first.run("docker volume ls -q").output.split())
-        check(listed == {"site_pages", "notes"}, "after pruning, the volumes are %s" % listed)
+        check(listed == {"site_pages", "notes", "web", "copy", "small"}, "after pruning, the volumes are %s" % listed)
+        first.run("docker volume rm web && ! test -e %s/web" % VOLUMES)
         first.run("paxfs volume undelete web && docker run --rm -v web:/data busybox grep hello /data/index.html")
 
         first.run("docker rm -f $(docker ps -q) && podman rm -f -t 0 user")
-        second.run("docker volume rm site_pages notes")
+        refused(second, "docker volume rm site_pages notes", "stopped container on host " + user)
+        first.run("docker volume rm site_pages notes")
         refused(first, "podman volume ls", "podman volume reload")
         first.run("podman volume reload && podman volume ls && chown 1000 " + VOLUMES)
         for engine in "docker", "podman":
@@ -159,4 +161,6 @@ def a_container_keeps_its_volume_through_restarts_of_the_plugin_paxfsd_dockerd_a
             await_writes(other)
         host.run("docker rm -f writer")
         await_unused(other, "log", 60)
-        other.run("docker run --rm -v log:/data busybox rm /data/log && docker volume rm log")
+        other.run("docker run --rm -v log:/data busybox rm /data/log")
+        refused(other, "docker volume rm log", "stopped container on host " + user)
+        host.run("docker volume rm log")

@@ -2,8 +2,8 @@
  *
  * usage: volume_user MOUNT TIMEOUT_MS
  *
- * Reads lines of "attach NAME USER FLAGS", "detach NAME USER", "remove NAME", "create NAME [FROM]"
- * or "maintain", and replies to each with "CODE MESSAGE". */
+ * Reads lines of "attach NAME USER FLAGS", "detach NAME USER", "remove NAME", "remove_if_last
+ * NAME", "create NAME [FROM]" or "maintain", and replies to each with "CODE MESSAGE". */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +22,8 @@ static void serve(struct volumes *v, char *line, struct volume_error *error)
         volume_detach(v, words[1], words[2], error);
     else if (strcmp(words[0], "remove") == 0)
         volume_remove(v, words[1], error);
+    else if (strcmp(words[0], "remove_if_last") == 0)
+        volume_remove_if_last(v, words[1], error);
     else if (strcmp(words[0], "maintain") == 0)
         volumes_maintain(v, error);
     else if (strcmp(words[0], "create") != 0)

@@ -197,11 +197,13 @@ static enum volume_code call_path(const struct docker_plugin *plugin, const char
     return VOLUME_OK;
 }
 
+/* A volume that stays is an error. After a success, podman would forget it, and its next container
+ * would get a local volume. */
 static enum volume_code call_remove(const struct docker_plugin *plugin,
                                     const struct docker_request *request,
                                     struct volume_error *error)
 {
-    enum volume_code code = volume_remove(plugin->volumes, request->name, error);
+    enum volume_code code = volume_remove_if_last(plugin->volumes, request->name, error);
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
         return code;
     name_cache_remove(plugin->name_cache, request->name);

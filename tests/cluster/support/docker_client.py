@@ -8,10 +8,10 @@ PODMAN = {"Content-Type": "application/vnd.docker.plugins.v1.1+json"}
 
 
 class Plugin:
-    def __init__(self, c, k, timeout=55):
+    def __init__(self, c, k, timeout=55, programs=BIN):
         self.dir = tempfile.mkdtemp(prefix="docker", dir=c.dir)
         self.socket = os.path.join(self.dir, "sock")
-        self.command = [os.path.join(BIN, "paxfs-docker"), "--mount", c.mnt(k), "--socket", self.socket,
+        self.command = [os.path.join(programs, "paxfs-docker"), "--mount", c.mnt(k), "--socket", self.socket,
                         "--cache", os.path.join(self.dir, "cache"), "--timeout", str(timeout)]
 
     def __enter__(self):

@@ -1,12 +1,12 @@
 """`paxfs volume` and the volume library: no race, kill or partition loses a volume or gives it two writers."""
-import errno, glob, itertools, os, stat
+import errno, itertools, os, stat
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from files import MIB, read
 from harness import PATIENCE, PAXFS, REPOSITORY, check, run, test, wait_until
 from volumes import (EXCLUSIVE, EXPIRES, READ_ONLY, SINGLE, Service, check_no_remains, container, data,
-                     described, equal, files, refused, volume, write)
+                     described, equal, files, refused, user_records, volume, write)
 
 
 @test(shared=True)
@@ -169,7 +169,7 @@ def only_provably_stale_users_of_a_volume_are_forgotten(c):
         """Sets the boot ID (0) or the time (3) of the new record to zero."""
         with Service(c, 1) as service:
             service.expect("ok", "attach stale a", flags)
-        record, = glob.glob(c.mnt(1, "volumes", "stale", "users", "*"))
+        record, = user_records(c, "stale")
         write(record, b" ".join(b"0" if i == field else word for i, word in enumerate(read(record).split())))
         return record
 

@@ -1,17 +1,17 @@
 """The recorded users of a volume follow its mounts, at a cost that does not depend on the other mounts."""
-import contextlib, glob, os, platform, re, subprocess
+import contextlib, os, platform, re, subprocess
 
 from csi_client import capability
 from csi_driver import MANY, ONCE, Driver, pairs, write_error
 from docker_client import PODMAN_ID, Plugin
 from files import read
 from harness import PAXFS, check, run, skip, test, wait_until
-from volumes import Service, container, container_of, data, described, equal, refused, volume, write
+from volumes import Service, container, container_of, data, described, equal, refused, user_records, volume, write
 
 
 def age_records(c, name):
     """Dates the records of the users back to the boot."""
-    for record in glob.glob(c.mnt(1, "volumes", name, "users", "*")):
+    for record in user_records(c, name):
         write(record, re.sub(rb"\d+\n", b"0\n", read(record), count=1))
 
 
@@ -149,7 +149,7 @@ def a_delayed_mount_is_not_left_without_its_user(c):
                                          "volume_capability": capability()})
             wait_until(lambda: b"move_mount(" in read(trace), 20, "the call of move_mount")
             with Service(c, 1) as service:
-                wait_until(lambda: service.expect("ok", "maintain") or not os.listdir(c.mnt(1, "volumes/delayed/users")),
+                wait_until(lambda: service.expect("ok", "maintain") or not user_records(c, "delayed"),
                            20, "the user expires")
         equal(d.receive()[0], "OK")
         refused(c, 2, "in use", "remove", "delayed")

@@ -1,5 +1,5 @@
 """Runs `paxfs volume`, and services that use volumes."""
-import contextlib, json, os, re, subprocess
+import contextlib, glob, json, os, re, subprocess
 
 from files import read
 from harness import BIN, PATIENCE, PAXFS, TOOLS, check, run, wait_until
@@ -27,6 +27,11 @@ def described(c, k, name):
 
 def data(c, k, name, *path):
     return c.mnt(k, "volumes", name, "data", *path)
+
+
+def user_records(c, name):
+    """Their paths on n1."""
+    return [path for path in glob.glob(c.mnt(1, "volumes", name, "users", "*")) if ".waiver." not in path]
 
 
 def write(path, content=b"x"):
