@@ -50,14 +50,14 @@ void notify_events_add(struct notify_queue *q, const struct fs_event *e,
         return;
     case FS_EVENT_DELETE:
         add_deletion(q, e->ino, e->type);
-        notify_queue_add(q, e->ino, e->type, e->name, REPLAY_MOVE_OUT);
+        notify_queue_add_removal(q, e->ino, e->type, e->name, 0);
         notify_queue_add(q, e->name.parent, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
         return;
     case FS_EVENT_RENAME:
         add_deletion(q, e->other_ino, e->other_type);
         if (S_ISDIR(e->other_type)) /* the removals of its entries can no longer be raised */
             notify_queue_add(q, e->other_ino, e->other_type, e->new_name, REPLAY_MOVE_OUT);
-        notify_queue_add(q, e->ino, e->type, e->name, REPLAY_MOVE_OUT);
+        notify_queue_add_removal(q, e->ino, e->type, e->name, e->new_name.parent);
         add_arrival(q, e->ino, e->type, e->new_name, REPLAY_MOVE_IN);
         notify_queue_add(q, e->name.parent, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
         return;

@@ -273,13 +273,16 @@ bool notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct 
 {
     char path[PATH_MAX];
     int fd = open(ANCHORED(missed_path(m->state_dir, path)), O_RDWR | O_CLOEXEC);
-    if (fd < 0)
-        return errno != ENOENT;
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0 && !queue_batch(m, q, fd) && is_finished(m, q, saved) &&
+    if (fd < 0) {
+        m->has_unqueued = errno != ENOENT;
+        return m->has_unqueued;
+    }
+    m->has_unqueued = flock(fd, LOCK_EX | LOCK_NB) < 0 || queue_batch(m, q, fd);
+    if (!m->has_unqueued && is_finished(m, q, saved) &&
         ftruncate(fd, 0) == 0) /* open_to_append() calls in_place_grow_exactly() again */
         m->offset = 0;
     bool has_events = lseek(fd, 0, SEEK_END) >= (off_t)sizeof(struct record);
     (void)flock(fd, LOCK_UN);
     close(fd);
-    return has_events;
+    return has_events || m->has_unqueued;
 }

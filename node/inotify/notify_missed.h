@@ -11,7 +11,8 @@
 
 struct notify_missed {
     const char *state_dir;
-    off_t offset; /* the events before it have been queued */
+    off_t offset;      /* the events before it have been queued */
+    bool has_unqueued; /* the last poll may have left events in the file */
 };
 
 /* Records the changes since @raised, the position of the replay thread. The store of @h has just

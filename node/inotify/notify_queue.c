@@ -1,11 +1,10 @@
-#include "node/inotify/notify_queue.h"
+#include "node/inotify/notify_queue_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include <uthash.h>
 #include <utlist.h>
 
 #include "base/assert.h"
@@ -21,31 +20,6 @@
 
 enum { BATCH_MAX = 256, DEFERRED_MAX = 65536, IN_USE_MAX = 4096 };
 
-struct job_item {
-    struct job_item *prev, *next;
-    struct replay_item item;
-    bool is_announced; /* an arrival that was raised before the removals of its job */
-};
-
-struct job_key {
-    uint64_t ino, parent;
-    char name[FILE_NAME_MAX + 1];
-};
-
-struct notify_job {
-    UT_hash_handle hh;
-    struct notify_jobs *list;
-    struct notify_job *prev, *next;
-    struct job_item *items;
-    size_t count;
-    struct fs_position position; /* before its first change event */
-    uint64_t added_ns;
-    uint64_t since_ns, due_ns; /* of the first and the next attempt */
-    bool is_in_use;            /* it counts in `in_use` */
-    bool is_waiting;           /* it has been in use, and is saved until it ends */
-    struct job_key key;
-};
-
 /* ---- jobs ---- */
 
 static size_t key_size(const struct job_key *key)
@@ -58,6 +32,11 @@ static struct notify_job *find_job(const struct notify_queue *q, const struct jo
     struct notify_job *job;
     HASH_FIND(hh, q->table, key, key_size(key), job);
     return job;
+}
+
+struct notify_job *notify_queue_find_names(const struct notify_queue *q, uint64_t ino)
+{
+    return find_job(q, &(struct job_key){.ino = ino, .parent = ALL_NAMES});
 }
 
 static void unlist(struct notify_job *job)
@@ -90,23 +69,23 @@ static struct notify_job *find_or_add_job(struct notify_queue *q, const struct j
     return job;
 }
 
-static bool is_removal(const struct replay_item *item)
+static struct job_item *find_name(const struct notify_job *job, const struct replay_item *name,
+                                  bool removal)
 {
-    return item->actions == REPLAY_MOVE_OUT;
+    struct job_item *i = job->items;
+    while (i && (is_removal(&i->item) != removal || i->item.parent != name->parent ||
+                 strcmp(i->item.name, name->name) != 0))
+        i = i->next;
+    return i;
 }
 
 /* A removal and an arrival of one name both stay. The store shows later which one is obsolete. */
-static bool can_merge(const struct replay_item *a, const struct replay_item *b)
-{
-    return is_removal(a) == is_removal(b) && a->parent == b->parent &&
-           strcmp(a->name, b->name) == 0;
-}
-
 static void add_item(struct notify_job *job, const struct replay_item *item)
 {
-    struct job_item *i = job->items;
-    while (i && !can_merge(&i->item, item))
-        i = i->next;
+    struct job_item *arrival = find_name(job, item, false);
+    struct job_item *i = is_removal(item) ? find_name(job, item, true) : arrival;
+    if (arrival)
+        arrival->is_announced = arrival->is_optional = false;
     if (!i) {
         i = tally_calloc(TALLY_WATCHERS, 1, sizeof *i);
         ASSERT(i);
@@ -116,10 +95,10 @@ static void add_item(struct notify_job *job, const struct replay_item *item)
         job->list->items++;
     }
     i->item.actions |= item->actions;
-    i->is_announced = false;
+    job->obsolete_slot = 0;
 }
 
-static void remove_item(struct notify_job *job, struct job_item *i)
+void notify_queue_remove_item(struct notify_job *job, struct job_item *i)
 {
     DL_DELETE(job->items, i);
     tally_free(TALLY_WATCHERS, i);
@@ -149,13 +128,15 @@ static void remove_job(struct notify_queue *q, struct notify_job *job)
     tally_free(TALLY_WATCHERS, job);
 }
 
-void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
-                      struct fs_event_name name, uint32_t actions)
+/* With @keeps_name, the name is queued even if its directory cannot be watched. */
+static void add(struct notify_queue *q, uint64_t ino, uint32_t type, struct fs_event_name name,
+                uint32_t actions, bool keeps_name)
 {
     struct replay_item item = {.actions = actions, .type = type, .ino = ino};
     struct job_key key = {.ino = ino, .parent = ALL_NAMES};
     bool changes_name = actions & REPLAY_NAME_CHANGES;
-    if (name.text && replay_may_be_watched(q->replay, name.parent)) {
+    if (name.text && (replay_may_be_watched(q->replay, name.parent) ||
+                      (keeps_name && replay_can_rename(q->replay)))) {
         item.parent = name.parent;
         memcpy(item.name, name.text, name.size);
     } else if (changes_name || !replay_may_be_watched(q->replay, ino)) {
@@ -181,10 +162,38 @@ void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
         move_to_end(job, &q->active);
 }
 
+/* The target of a rename can lie in a new directory, which is about to be watched. */
+void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
+                      struct fs_event_name name, uint32_t actions)
+{
+    add(q, ino, type, name, actions, actions & REPLAY_MOVE_IN && notify_queue_find_names(q, ino));
+}
+
+static bool has_removal_in(const struct notify_queue *q, uint64_t dir)
+{
+    for (const struct notify_job *job = q->table; job; job = job->hh.next)
+        for (const struct job_item *i = job->items; i; i = i->next)
+            if (is_removal(&i->item) && i->item.parent == dir)
+                return true;
+    return false;
+}
+
+/* A removed directory has lost its watches, but a mirror still has its copy. The path from there to
+ * a watched directory is kept for a rename, whose arrival the removal of that path must await. */
+void notify_queue_add_removal(struct notify_queue *q, uint64_t ino, uint32_t type,
+                              struct fs_event_name name, uint64_t new_parent)
+{
+    bool is_origin = !replay_may_be_watched(q->replay, name.parent) &&
+                     (replay_may_be_watched(q->replay, new_parent) ||
+                      (S_ISDIR(type) && has_removal_in(q, ino))) &&
+                     replay_parent(q->replay, name.parent) == 0;
+    add(q, ino, type, name, REPLAY_MOVE_OUT, is_origin);
+}
+
 static bool has_active_names(void *queue, uint64_t ino)
 {
     const struct notify_queue *q = queue;
-    const struct notify_job *job = find_job(q, &(struct job_key){.ino = ino, .parent = ALL_NAMES});
+    const struct notify_job *job = notify_queue_find_names(q, ino);
     return job && job->list == &q->active;
 }
 
@@ -224,27 +233,36 @@ static int prepare_arrivals(struct notify_queue *q, struct notify_job *job, uint
     return 0;
 }
 
-static int raise_removal(struct notify_queue *q, struct replay_item *item)
+void notify_queue_add_successor(struct notify_queue *q, const struct replay_item *removal,
+                                const struct fs_attr *successor)
+{
+    if (successor->ino)
+        notify_queue_add(q, successor->ino, successor->mode & S_IFMT, name_of(removal),
+                         REPLAY_CREATE);
+}
+
+int notify_queue_raise_removal(struct notify_queue *q, struct replay_item *removal)
 {
     struct fs_attr successor;
-    int rc = replay_removal(q->replay, item, &successor);
-    if (rc == 0 && successor.ino)
-        notify_queue_add(q, successor.ino, successor.mode & S_IFMT, name_of(item), REPLAY_CREATE);
+    int rc = replay_removal(q->replay, removal, &successor);
+    if (rc == 0)
+        notify_queue_add_successor(q, removal, &successor);
     return rc;
 }
 
-/* Attempts either the removals or the arrivals of @job. The oldest name goes last, because
- * inotifywait takes the removal directly before an arrival as the other half. */
-static int raise_half(struct notify_queue *q, struct notify_job *job, bool removals)
+/* The oldest name goes last, because inotifywait takes the removal directly before an arrival as
+ * the other half. */
+int notify_queue_raise_half(struct notify_queue *q, struct notify_job *job, bool removals)
 {
     int result = 0;
     for (struct job_item *i = job->items ? job->items->prev : NULL, *next; i; i = next) {
         next = i == job->items ? NULL : i->prev;
         if (is_removal(&i->item) != removals)
             continue;
-        int rc = removals ? raise_removal(q, &i->item) : replay_arrival(q->replay, &i->item);
-        if (rc == 0 || rc == -ENOENT)
-            remove_item(job, i);
+        int rc = removals ? notify_queue_raise_removal(q, &i->item)
+                          : replay_arrival(q->replay, &i->item);
+        if (rc == 0 || rc == -ENOENT || (rc == -EEXIST && i->is_optional))
+            notify_queue_remove_item(job, i);
         else if (result != -EAGAIN)
             result = rc;
     }
@@ -267,15 +285,17 @@ static void announce_arrivals(struct notify_queue *q, struct notify_job *job)
             i->is_announced = replay_arrival(q->replay, &i->item) == 0;
 }
 
-/* The removals of a directory go first. It has the same watch descriptor under both names, so a
+/* For a job without removals, and for any job until replay_can_rename().
+ *
+ * The removals of a directory go first. It has the same watch descriptor under both names, so a
  * recursive watcher would otherwise cancel the watch that it has just added. */
 static int raise_names(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
 {
     int removed = has_removal(job) ? prepare_arrivals(q, job, age_ns) : 0;
     if (removed == 0)
-        removed = raise_half(q, job, true);
+        removed = notify_queue_raise_half(q, job, true);
     if (removed == 0)
-        return raise_half(q, job, false);
+        return notify_queue_raise_half(q, job, false);
     if (age_ns >= LONG_WAIT_NS)
         announce_arrivals(q, job);
     return removed;
@@ -294,8 +314,11 @@ static bool awaits_invalidation(struct notify_queue *q, const struct notify_job 
 
 static int attempt(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
 {
-    if (awaits_invalidation(q, job, age_ns))
+    job->is_blocked = awaits_invalidation(q, job, age_ns);
+    if (job->is_blocked)
         return -EAGAIN;
+    if (has_removal(job) && replay_can_rename(q->replay))
+        return notify_renames_raise(q, job, age_ns >= LONG_WAIT_NS);
     if (job->key.parent == ALL_NAMES)
         return raise_names(q, job, age_ns);
     ASSERT(job->items);

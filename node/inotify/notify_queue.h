@@ -28,6 +28,7 @@ struct notify_queue {
     bool has_unsaved;            /* the waiting events have changed since they were saved */
     uint64_t retry_ns;           /* when the deferred jobs are examined next */
     struct fs_position position; /* before the change event that is being added */
+    uint64_t unread_slot;        /* the change events of all earlier slots have been added */
     uint64_t *rescan;            /* inodes that get IN_ATTRIB because events were lost */
     size_t rescan_count;
     uint64_t raised; /* number of finished jobs */
@@ -45,6 +46,9 @@ void notify_queue_deinit(struct notify_queue *q);
 /* Queues the @actions of one step, unless no program can be watching. */
 void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
                       struct fs_event_name name, uint32_t actions);
+/* Queues REPLAY_MOVE_OUT for @name, from which @ino has moved into @new_parent; 0 if it has not. */
+void notify_queue_add_removal(struct notify_queue *q, uint64_t ino, uint32_t type,
+                              struct fs_event_name name, uint64_t new_parent);
 /* Events were lost. */
 void notify_queue_reset(struct notify_queue *q);
 /* The number of jobs, without those whose name is in use. */

@@ -163,6 +163,8 @@ static void poll_events(struct run *r)
     const struct fs_position end = r->has_gap ? notify_missed_end(r->missed.state_dir) : before;
     if (fs_position_is_before(before, end))
         read_from(r, end);
+    if (!r->missed.has_unqueued)
+        r->queue.unread_slot = watch_reader_position(r->reader).slot;
     r->has_unread = has_missed || fs_position_is_before(watch_reader_position(r->reader), applied);
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/anchor.h"
+#include "fs/attr.h"
 
 #define CHANGES (REPLAY_MODIFY | REPLAY_ATTRIB | REPLAY_CLOSE)
 
@@ -71,7 +72,10 @@ void notify_waiting_load(struct notify_queue *q, const char *state_dir)
     while (fread(&r, sizeof r, 1, file) == 1) {
         const struct fs_event_name name = {r.parent, r.name,
                                            (uint32_t)strnlen(r.name, FILE_NAME_MAX)};
-        if (r.actions & REPLAY_NAME_CHANGES)
+        if (r.actions ==
+            REPLAY_MOVE_OUT) /* as a rename, which keeps a name in a removed directory */
+            notify_queue_add_removal(q, r.ino, r.type, name, FS_ROOT_INO);
+        else if (r.actions & REPLAY_NAME_CHANGES)
             notify_queue_add(q, r.ino, r.type, name, r.actions & REPLAY_NAME_CHANGES);
         else if (r.actions & CHANGES)
             notify_queue_add(q, r.ino, r.type, name, r.actions & CHANGES);

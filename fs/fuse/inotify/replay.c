@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/inotify/eviction.h"
 #include "fs/fuse/inotify/file_use.h"
@@ -22,7 +23,7 @@
 /* Other opens are postponed for at most this long, even if the replayer is stopped. */
 #define CLOSING_NS_MAX NS_PER_S
 
-enum { EVICTION_PAUSE_PER_COST = 20 };
+enum { EVICTION_PAUSE_PER_COST = 20, DEPTH_MAX = PATH_MAX / 2 };
 
 void replay_set_arrivals(struct replay *r, struct replay_arrivals arrivals)
 {
@@ -45,6 +46,33 @@ int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count)
     return inode_refs_list(r->frontend->config.inodes, inos, count);
 }
 
+uint64_t replay_slot(struct replay *r)
+{
+    if (look_begin(&r->look) < 0)
+        return 0;
+    uint64_t slot = store_read_slot(r->look.store);
+    look_end(&r->look);
+    return slot;
+}
+
+uint64_t replay_parent(struct replay *r, uint64_t dir)
+{
+    bool has_parent = dir != FS_ROOT_INO && look_attr(&r->look, dir, nullptr, 0).nlink > 0;
+    return has_parent ? look_attr(&r->look, dir, "..", 2).ino : 0;
+}
+
+bool replay_has_name(struct replay *r, const struct replay_item *item)
+{
+    struct fs_attr attr;
+    int rc = replay_look_up(&r->look, item->parent, item->name, &attr);
+    return rc == 0 ? attr.ino == item->ino : rc != -ESTALE;
+}
+
+bool replay_can_rename(struct replay *r)
+{
+    return store_level(r->frontend->config.store) >= LEVEL_RENAME_EVENTS;
+}
+
 uint64_t replay_evicted_ns(const struct replay *r)
 {
     return r->evicted_ns;
@@ -57,7 +85,8 @@ static bool is_transient(int rc)
     return rc == -EAGAIN || rc == -ECHILD;
 }
 
-static int perform_once(struct replay *r, const struct replay_item *item, uint32_t actions)
+static struct replay_step step_of(struct replay *r, const struct replay_item *item,
+                                  uint32_t actions)
 {
     struct inode_refs *refs = r->frontend->config.inodes;
     struct replay_step step = {.actions = actions,
@@ -65,6 +94,12 @@ static int perform_once(struct replay *r, const struct replay_item *item, uint32
                                .node = inode_refs_node(refs, item->ino),
                                .parent = item->parent ? inode_refs_node(refs, item->parent) : 0};
     memcpy(step.name, item->name, sizeof step.name);
+    return step;
+}
+
+static int perform_once(struct replay *r, const struct replay_item *item, uint32_t actions)
+{
+    const struct replay_step step = step_of(r, item, actions);
     return replay_run(r, &step);
 }
 
@@ -254,15 +289,66 @@ int replay_arrival(struct replay *r, struct replay_item *item)
     return change_name(r, item, item->ino);
 }
 
-int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor)
+/* -ENOENT: the removal @item is obsolete. */
+static int read_successor(struct replay *r, const struct replay_item *item,
+                          struct fs_attr *successor)
 {
     int rc = read_name(r, item, successor);
     if (rc < 0)
         return rc;
-    if (successor->ino && !S_ISDIR(item->type) && !S_ISDIR(successor->mode))
-        return -ENOENT;
-    rc = vacate(r, item, successor);
+    return successor->ino && !S_ISDIR(item->type) && !S_ISDIR(successor->mode) ? -ENOENT : 0;
+}
+
+int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor)
+{
+    int rc = read_successor(r, item, successor);
+    if (rc == 0)
+        rc = vacate(r, item, successor);
     return rc < 0 ? rc : change_name(r, item, successor->ino);
+}
+
+static bool is_within(struct replay *r, uint64_t dir, uint64_t top)
+{
+    for (int depth = 0; depth < DEPTH_MAX && dir && dir != top; depth++)
+        dir = replay_parent(r, dir);
+    return dir == top;
+}
+
+/* Each name gets a probe, which also reconnects its directory and waits for its lock. */
+static int vacate_both(struct replay *r, struct replay_item *from, struct replay_item *to,
+                       const struct fs_attr *successor)
+{
+    uint32_t actions = to->actions;
+    to->actions = REPLAY_MOVE_IN;
+    int rc = replay_prepare_arrival(r, to);
+    to->actions = actions;
+    if (rc < 0)
+        return rc == -ENOENT ? -EAGAIN : rc;
+    return vacate(r, from, successor);
+}
+
+int replay_rename(struct replay *r, struct replay_item *from, struct replay_item *to,
+                  struct fs_attr *successor)
+{
+    struct frontend *f = r->frontend;
+    int rc = read_successor(r, from, successor);
+    if (rc < 0 || successor->ino == to->ino)
+        return rc < 0 ? rc : -ENOENT;
+    if ((S_ISDIR(to->type) && is_within(r, from->parent, to->ino)) ||
+        (S_ISDIR(successor->mode) && is_within(r, to->parent, successor->ino)))
+        return -EXDEV;
+    rc = vacate_both(r, from, to, successor);
+    if (rc < 0)
+        return rc;
+    struct replay_step step = step_of(r, to, REPLAY_RENAME);
+    step.source.node = successor->ino;
+    step.source.parent = inode_refs_node(f->config.inodes, from->parent);
+    memcpy(step.source.name, from->name, sizeof step.source.name);
+    rc = replay_run(r, &step);
+    evict_node(f, atomic_load(&f->replay.placeholder));
+    if (rc < 0)
+        eviction_on_missing(f, to->parent, to->name);
+    return rc == 0 || rc == -EEXIST ? rc : -EAGAIN;
 }
 
 /* ---- data and attributes ---- */

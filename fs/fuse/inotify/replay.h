@@ -54,6 +54,15 @@ int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count);
  * FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no lookup has removed the dentry before it. */
 bool replay_is_invalidating(struct replay *r, uint64_t dir);
 
+/* The last slot that the store has applied; 0 if it cannot be read. */
+uint64_t replay_slot(struct replay *r);
+/* The parent of @dir; 0 for the root, and for a removed directory. */
+uint64_t replay_parent(struct replay *r, uint64_t dir);
+/* Returns false if the name of @item is known not to refer to its inode. */
+bool replay_has_name(struct replay *r, const struct replay_item *item);
+/* Whether the cluster's feature level permits replay_rename(). */
+bool replay_can_rename(struct replay *r);
+
 /* When all unused dentries were last evicted, which may have freed any name. */
 uint64_t replay_evicted_ns(const struct replay *r);
 
@@ -81,6 +90,11 @@ int replay_prepare_arrival(struct replay *r, struct replay_item *item);
  * inodes is a directory. After a success, the caller must raise the arrival of @successor, unless
  * its `ino` is 0. */
 int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor);
+/* Raises the removal @from and the IN_MOVED_TO of the arrival @to, or neither. -ENOENT and
+ * @successor concern @from, as for replay_removal(). -EXDEV: one name lies below the other, which
+ * the call itself would put in use. */
+int replay_rename(struct replay *r, struct replay_item *from, struct replay_item *to,
+                  struct fs_attr *successor);
 /* Raises any of REPLAY_REFRESH, REPLAY_MODIFY and REPLAY_ATTRIB, and removes them from @item. Then
  * raises REPLAY_CLOSE, unless the file is still being written. */
 int replay_change(struct replay *r, struct replay_item *item);

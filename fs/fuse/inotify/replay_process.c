@@ -229,6 +229,7 @@ int replay_run(struct replay *r, const struct replay_step *step)
         return -EAGAIN;
     atomic_store(&s->refusal, 0);
     atomic_store(&s->has_reached_name, false);
+    atomic_store(&s->has_reached_source, false);
     atomic_store(&s->placeholder,
                  PLACEHOLDER_FIRST + (atomic_load(&s->placeholder) + 1) % PLACEHOLDER_COUNT);
     publish(s, step);

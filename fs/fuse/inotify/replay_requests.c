@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include <linux/fs.h>
 #include <linux/fuse.h>
 #include <utlist.h>
 
@@ -19,6 +20,7 @@
 #define SETTING_NS_MAX NS_PER_S
 
 static_assert(REPLAY_SINK_INO > PSEUDO_DIR_INO + PSEUDO_FILES, "pseudo_refuses() covers the sink");
+static_assert(REPLAY_RENAME_FLAGS == (RENAME_NOREPLACE | RENAME_WHITEOUT));
 
 /* A diverted request. Its handlers return 0 if they have replied, and otherwise -errno. */
 struct diverted {
@@ -42,13 +44,15 @@ static bool has_reserved_argument(const struct fuse_in_header *in)
     const struct fuse_mknod_in *mknod = (const void *)(in + 1);
     const struct fuse_mkdir_in *mkdir = (const void *)(in + 1);
     const struct fuse_rename_in *move = (const void *)(in + 1);
+    const struct fuse_rename2_in *move2 = (const void *)(in + 1);
     const struct fuse_release_in *release = (const void *)(in + 1);
     if (in->nodeid == REPLAY_SINK_INO)
         return in->opcode != FUSE_FORGET;
     switch (in->opcode) {
     case FUSE_RENAME:
-    case FUSE_RENAME2:
         return move->newdir == REPLAY_SINK_INO;
+    case FUSE_RENAME2: /* at any feature level, because the store can lag behind after a crash */
+        return move2->newdir == REPLAY_SINK_INO || move2->flags == REPLAY_RENAME_FLAGS;
     case FUSE_SETATTR:
         return setattr->mtime == REPLAY_MTIME_S && setattr->mtimensec == REPLAY_MTIME_NS;
     case FUSE_MKNOD:
@@ -227,16 +231,17 @@ static int reply_operand(const struct diverted *d, bool is_source)
 /* A false reply would invalidate a true dentry, and detach the mounts below it. The replay thread
  * has marked the inode and then found no such dentry. None can appear after this check, because the
  * replayer has locked the directory. */
-static int falsify_name(const struct diverted *d)
+static int falsify_name(const struct diverted *d, uint64_t node, atomic_bool *has_reached,
+                        bool is_source)
 {
     struct fs_attr attr;
-    if (stopped_is(d->f) || replay_look_up(&worker_self()->look, d->ino, d->step.name, &attr) < 0 ||
-        attr.ino != NODE_INO(d->step.node))
+    if (stopped_is(d->f) || replay_look_up(&worker_self()->look, d->ino, d->body, &attr) < 0 ||
+        attr.ino != NODE_INO(node))
         return -EAGAIN;
     if (attr.ino && !inode_refs_is_marked(d->f->config.inodes, attr.ino))
         return -EEXIST;
-    atomic_store(&d->f->replay.has_reached_name, true);
-    return reply_operand(d, d->step.actions == REPLAY_MOVE_OUT);
+    atomic_store(has_reached, true);
+    return reply_operand(d, is_source);
 }
 
 static int serve_lookup(const struct diverted *d)
@@ -246,12 +251,15 @@ static int serve_lookup(const struct diverted *d)
         return reply_invented(d, REPLAY_SINK_INO);
     if (d->ino == REPLAY_SINK_INO)
         return reply_operand(d, d->step.actions == REPLAY_MOVE_IN);
+    if (d->ino == NODE_INO(d->step.source.parent) && strcmp(d->body, d->step.source.name) == 0)
+        return falsify_name(d, d->step.source.node, &f->replay.has_reached_source, true);
     if (d->ino != NODE_INO(d->step.parent) || strcmp(d->body, d->step.name) != 0)
         return -ESTALE; /* "." or "..": the inode of a file handle, or its dentry, is not cached */
     if (d->step.actions == REPLAY_PROBE)
         return -EAGAIN;
     if (d->step.actions & REPLAY_NAME_CHANGES)
-        return falsify_name(d);
+        return falsify_name(d, d->step.node, &f->replay.has_reached_name,
+                            d->step.actions == REPLAY_MOVE_OUT);
     atomic_store(&f->replay.has_reached_name, true);
     if (S_ISDIR(d->step.type))
         return report(d, d->step.name);
@@ -267,7 +275,9 @@ static int serve_lookup(const struct diverted *d)
 /* Without a LOOKUP, the kernel has used a cached dentry, which it must not move or replace. */
 static int serve_rename(const struct diverted *d)
 {
-    if (!(d->step.actions & REPLAY_RENAMES) || !atomic_load(&d->f->replay.has_reached_name))
+    struct replay_state *s = &d->f->replay;
+    if (!(d->step.actions & REPLAY_RENAMES) || !atomic_load(&s->has_reached_name) ||
+        (d->step.actions == REPLAY_RENAME && !atomic_load(&s->has_reached_source)))
         return -EAGAIN;
     fuse_reply_err(d->fuse, 0);
     return 0;
@@ -314,6 +324,7 @@ static int serve(const struct diverted *d, uint32_t opcode)
             return -EAGAIN;
         return reply_invented(d, atomic_load(&d->f->replay.placeholder));
     case FUSE_RENAME:
+    case FUSE_RENAME2:
         return serve_rename(d);
     case FUSE_OPEN:
         return serve_open(d);

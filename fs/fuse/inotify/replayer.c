@@ -192,6 +192,16 @@ static int touch_name(int dir, const struct replay_step *step)
     return rc;
 }
 
+static int rename_into(int dir, const struct replay_step *step)
+{
+    int source = open_node(step->source.parent);
+    if (source < 0)
+        return -ESTALE;
+    int rc = checked(renameat2(source, step->source.name, dir, step->name, REPLAY_RENAME_FLAGS));
+    close(source);
+    return rc;
+}
+
 static int perform(const struct replay_step *step, int sink)
 {
     int rc, fd = open_node(step->parent ? step->parent : step->node);
@@ -203,6 +213,8 @@ static int perform(const struct replay_step *step, int sink)
         rc = checked(renameat(fd, step->name, sink, SINK_ENTRY));
     else if (step->actions == REPLAY_MOVE_IN)
         rc = checked(renameat(sink, SINK_ENTRY, fd, step->name));
+    else if (step->actions == REPLAY_RENAME)
+        rc = rename_into(fd, step);
     else if (step->actions == REPLAY_CREATE)
         rc = create(fd, step);
     else if (step->parent)

@@ -24,6 +24,9 @@
 /* renameat: the sink as one of the directories. Its inode number is in the range of .paxfs, where
  * every version rejects changes. */
 #define REPLAY_SINK_INO (NODE_INO(UINT64_MAX) - 127)
+/* renameat2 between two real names: RENAME_NOREPLACE together with RENAME_WHITEOUT. A daemon that
+ * lacks LEVEL_RENAME_EVENTS executes such a request, so the call needs that feature level. */
+#define REPLAY_RENAME_FLAGS 5U
 
 /* Placeholders have node IDs that no inode has, below those of the files in .paxfs. */
 #define PLACEHOLDER_COUNT (UINT64_C(1) << 24)

@@ -33,7 +33,7 @@ struct shard {
     struct inode_counts counts; /* the kernel's; none is 0 */
     struct inode_ref *table;
     struct inode_ref *released; /* orphans with count 0, longest ago first */
-    uint64_t marked;            /* see inode_refs_mark() */
+    uint64_t marked[2];         /* see inode_refs_mark(); the newer one first */
 } __attribute__((aligned(64)));
 
 struct inode_refs {
@@ -232,8 +232,9 @@ int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    if (s->marked == ino)
-        s->marked = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(s->marked); i++)
+        if (s->marked[i] == ino)
+            s->marked[i] = 0;
     return refs->mount != mount || count_one(s, ino) ? 0 : -ENOMEM;
 }
 
@@ -241,14 +242,15 @@ void inode_refs_mark(struct inode_refs *refs, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    s->marked = ino;
+    s->marked[1] = s->marked[0];
+    s->marked[0] = ino;
 }
 
 bool inode_refs_is_marked(struct inode_refs *refs, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    return s->marked == ino;
+    return s->marked[0] == ino || s->marked[1] == ino;
 }
 
 /* The bit of @node in `aliases`; 0 if it is no alias of a directory. */

@@ -69,8 +69,8 @@ int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino);
  * was supposed, which may have been wrong: ask the kernel. */
 bool inode_refs_put(struct inode_refs *refs, uint64_t mount, uint64_t node, uint64_t count);
 bool inode_refs_holds(struct inode_refs *refs, uint64_t ino);
-/* Marks @ino until the next reply gives it to the kernel. Marking another inode can also remove the
- * mark. */
+/* Marks @ino until the next reply gives it to the kernel. Marking two other inodes can also remove
+ * the mark. */
 void inode_refs_mark(struct inode_refs *refs, uint64_t ino);
 bool inode_refs_is_marked(struct inode_refs *refs, uint64_t ino);
 /* Another host moves the directory @ino out of @parent. Called before and after the commit. */

@@ -19,7 +19,7 @@
 enum replay_action {
     REPLAY_HELLO = 1 << 0,     /* verify that the daemon recognizes the replayer */
     REPLAY_ENTER = 1 << 1,     /* make the mount the working directory */
-    REPLAY_OPEN_SINK = 1 << 2, /* open the other directory of all renames */
+    REPLAY_OPEN_SINK = 1 << 2, /* open the other directory of MOVE_OUT and MOVE_IN */
     REPLAY_PROBE = 1 << 3,     /* wait for the lock of `parent`, and find a dentry of `node` */
     REPLAY_MOVE_OUT = 1 << 4,  /* raise IN_MOVED_FROM */
     REPLAY_MOVE_IN = 1 << 5,   /* raise IN_MOVED_TO */
@@ -29,9 +29,10 @@ enum replay_action {
     REPLAY_MODIFY = 1 << 9,    /* raise IN_MODIFY */
     REPLAY_ATTRIB = 1 << 10,   /* raise IN_ATTRIB */
     REPLAY_CLOSE = 1 << 11,    /* raise IN_CLOSE_WRITE */
+    REPLAY_RENAME = 1 << 12,   /* raise IN_MOVED_FROM and IN_MOVED_TO with one cookie */
 };
 
-#define REPLAY_RENAMES      (REPLAY_MOVE_OUT | REPLAY_MOVE_IN)
+#define REPLAY_RENAMES      (REPLAY_MOVE_OUT | REPLAY_MOVE_IN | REPLAY_RENAME)
 #define REPLAY_NAME_CHANGES (REPLAY_RENAMES | REPLAY_CREATE)
 
 /* The result of REPLAY_PROBE, which describes the newest dentry of the inode. */
@@ -49,6 +50,11 @@ struct replay_step {
     uint64_t node;   /* a FUSE node ID; 0: `name` does not exist */
     uint64_t parent; /* the node ID of the directory of `name`; 0: reach `node` by file handle */
     char name[FILE_NAME_MAX + 1];
+    /* The old name of REPLAY_RENAME, and the inode that has it now. */
+    struct {
+        uint64_t node, parent;
+        char name[FILE_NAME_MAX + 1];
+    } source;
 };
 
 struct missing_names;
@@ -59,10 +65,11 @@ struct replay_state {
     struct replay_step step;      /* all zeros between steps */
     _Atomic int refusal;          /* why a request of the step was refused: 0 or -errno */
     atomic_bool has_reached_name; /* the daemon has served a request for the step's name or inode */
-    _Atomic uint64_t placeholder; /* the node ID of the inode that the step creates or moves */
-    struct missing_names *missing; /* fs/fuse/inotify/eviction.h; NULL without a replay thread */
-    int wake_fd;                   /* an eventfd of the replay thread; -1 without that thread */
-    atomic_bool has_news;          /* slots were applied since replay_clear_news() */
+    atomic_bool has_reached_source; /* the same for the step's `source` */
+    _Atomic uint64_t placeholder;   /* the node ID of the inode that the step creates or moves */
+    struct missing_names *missing;  /* fs/fuse/inotify/eviction.h; NULL without a replay thread */
+    int wake_fd;                    /* an eventfd of the replay thread; -1 without that thread */
+    atomic_bool has_news;           /* slots were applied since replay_clear_news() */
     /* The SETATTR reply that the kernel may not have applied yet; `ino` 0: none. */
     struct {
         _Atomic uint64_t ino, slot, until_ns;

@@ -54,6 +54,44 @@ class Watch(contextlib.AbstractContextManager):
         return seen
 
 
+class Moves(contextlib.AbstractContextManager):
+    """Watches the @directories below @top for IN_MOVED_FROM and IN_MOVED_TO."""
+
+    def __init__(self, top, *directories):
+        self.fd, self.moves = libc.inotify_init1(os.O_NONBLOCK), {}
+        self.paths = {libc.inotify_add_watch(self.fd, os.fsencode(top + "/" + path), MOVED_FROM | MOVED_TO): path
+                      for path in ("", *directories)}
+        check(-1 not in self.paths, "cannot watch " + top)
+
+    def __exit__(self, *_):
+        os.close(self.fd)
+
+    def poll(self):
+        """(old path, new path) for each cookie so far. A missing event is None. Directories end with a slash."""
+        with contextlib.suppress(BlockingIOError):
+            while data := os.read(self.fd, 65536):
+                while data:
+                    watch, mask, cookie, size = struct.unpack_from("iIII", data)
+                    name, data = os.fsdecode(data[16:16 + size].rstrip(b"\0")), data[16 + size:]
+                    if cookie:
+                        path = self.paths[watch] + name + "/" * bool(mask & ISDIR)
+                        self.moves.setdefault(cookie, [None, None])[bool(mask & MOVED_TO)] = path
+        return [tuple(move) for move in self.moves.values()]
+
+    def expect(self, c, *moves):
+        """Exactly @moves must have arrived when all other events wait for names in use. Forgets them."""
+        with contextlib.suppress(Failed):
+            wait_until(lambda: set(moves) <= set(self.poll()), 30, "")
+        with Watch(c.mnt(1)) as root:
+            drain(c, root)
+        seen, self.moves = self.poll(), {}
+        check(sorted(seen, key=str) == sorted(moves, key=str), "expected %s, got %s" % (moves, seen))
+
+
+def has_pairs(c):
+    return c.status(1)["membership"]["level"] >= 17
+
+
 def drain(c, *watches):
     """Waits until the changes of node 2 are replayed. Returns and forgets the events of the first watch."""
     name = "barrier%d" % random.getrandbits(60)

@@ -2,14 +2,14 @@
 
 PAXFS_SECONDS sets the duration of the random test, and PAXFS_SEED repeats its choices, but not their timing. With
 PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the faults of lsyncd itself."""
-import contextlib, os, random, signal, stat, time
+import contextlib, os, random, select, signal, stat, time
 
 import harness, seeds
 from harness import Failed, check, note, now, run, test, wait_until
-from inotify import await_active, notify
+from inotify import Moves, Watch, await_active, drain, notify
 from kernels import need_resend
 from random_trees import AT_FDCWD, LIBC, RENAME_EXCHANGE, Changer, check_call
-from trees import describe, differences
+from trees import describe, differences, write
 from watchers import Lsyncd
 
 IS_LOCAL = bool(os.environ.get("PAXFS_LOCAL"))
@@ -64,6 +64,32 @@ def renames_of_watched_directories_and_open_files_lose_nothing_in_the_copy(c):
             run("sh", "-ec", command, cwd=there)
             await_copy(lsyncd, there, command)
         check((renamed.read(), replaced.read()) == ("open\n7\n", "target\n"), "an open file has changed")
+
+
+@test(unfinished=True)
+def a_server_that_opens_each_renamed_directory_costs_the_mirror_none(c):
+    """The server polls the new name, and opens it at a different moment of each replay."""
+    here, there = new_tree(c)
+    count = 40
+
+    def is_copied(*names):
+        return all(any(os.path.exists("%s/%s%d/index" % (lsyncd.copy, name, i)) for name in names) for i in range(count))
+    run("sh", "-ec", "for i in $(seq 0 %d); do mkdir old$i; echo page >old$i/index; done" % (count - 1), cwd=there)
+    with Lsyncd(c, here) as lsyncd, Moves(here) as moves, Watch(here) as watch:
+        with contextlib.ExitStack() as server:
+            for i in range(count):
+                os.rename("%s/old%d" % (there, i), "%s/new%d" % (there, i))
+                if i % 2: # as soon as the first event has arrived, if one does
+                    select.select([moves.fd], [], [], 0.2)
+                server.enter_context(open("%s/new%d/index" % (here, i)))
+                moves.poll()
+            drain(c, watch)
+            write(there + "/last", b"")
+            wait_until(lambda: os.path.exists(lsyncd.copy + "/last"), 20, "lsyncd has handled all events")
+            wait_until(lambda: is_copied("old", "new"), 6, "the mirror has each directory under one of its names")
+            check(all(None not in pair for pair in moves.poll()), "half of a rename has arrived: %s" % moves.poll())
+        wait_until(lambda: is_copied("new"), 60, "the mirror has the new names")
+        await_copy(lsyncd, there, "renames")
 
 
 class MirroredChanger(Changer):

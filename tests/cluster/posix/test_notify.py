@@ -13,6 +13,7 @@ from transfers import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 
 KILLS = int(os.environ.get("PAXFS_NOTIFY_KILLS", 12))
 RESERVED_MTIME_NS, RESERVED_MODE = 0x7061786673 * 10**9 + 706178667, 0o1052
+RESERVED_FLAGS = 1 | 4 # RENAME_NOREPLACE and RENAME_WHITEOUT
 
 
 @test(shared=True)
@@ -184,6 +185,11 @@ def a_call_with_a_reserved_argument_is_never_executed(c):
         os.umask(mask)
         check(errors == [errno.EINVAL, errno.EINVAL, errno.EOPNOTSUPP], str(errors))
         check(os.listdir(directory) == [] and os.stat(directory).st_ctime_ns == before.st_ctime_ns, "a change")
+        write(directory + "/old", b"")
+        old, new = os.fsencode(directory + "/old"), os.fsencode(directory + "/new")
+        check(libc.renameat2(-100, old, -100, new, RESERVED_FLAGS) < 0 and ctypes.get_errno() == errno.EINVAL and
+              os.listdir(directory) == ["old"], "the rename was not refused")
+        os.unlink(old)
 
 
 @test()

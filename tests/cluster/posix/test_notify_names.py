@@ -7,10 +7,11 @@ import struct, subprocess, time
 import seeds
 from cached_files import Stalls, allow_stalls, inode_locked, is_unlinked, opened
 from files import errno_of, libc, read, write
-from harness import PAXFS, Failed, check, detach, note, run, test, wait_until
-from inotify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
-                     drain, notify, paused_replayer, repeating, state_of, watched_dir)
+from harness import PAXFS, Failed, check, detach, holder_of, note, run, test, wait_until
+from inotify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Moves, Watch, await_active,
+                     drain, has_pairs, notify, paused_replayer, repeating, state_of, watched_dir)
 from kernels import kernel, need_resend
+from releases import released_programs
 from transfers import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
@@ -172,6 +173,139 @@ def both_halves_of_a_rename_wait_while_the_new_name_is_in_use(c):
         index.expect(c, tree(there))
 
 
+@test(unfinished=True)
+def each_kind_of_rename_arrives_as_a_pair(c):
+    for name, timing in ("prompt", contextlib.nullcontext()), ("merged", delayed(c)):
+        here, there = watched_dir(c, name)
+        make(here, "file", "dir/f", "a/file", "a/dir/f", "a/same", "b/", "new", "target", "next/f", "empty/", "x/1", "y/2")
+        os.symlink("target", here + "/link")
+        with Moves(here, "a/", "b/") as moves, Index(here) as index, opened(here + "/dir"), opened(here + "/target"):
+            pairs = [("file", "file2"), ("link", "link2"), ("dir/", "dir2/"), ("a/file", "b/file2"), ("a/dir/", "b/dir2/"),
+                     ("a/same", "b/same"), ("new", "target"), ("next/", "empty/")]
+            with timing:
+                for pair in pairs:
+                    move(there, *pair)
+                exchange(there + "/x", there + "/y")
+                expected = tree(there)
+                before = state_of(there, expected)
+            moves.expect(c, *pairs, ("empty/", None), ("x/", "y/"), ("y/", "x/"))
+            index.expect(c, expected)
+            check(state_of(there, expected) == before and tree(here) == expected, "an event has changed a file")
+
+
+@test(unfinished=True)
+def merged_renames_pair_each_old_name_with_the_last_one(c):
+    here, there = watched_dir(c, "chains")
+    make(here, "file", "dir/f", "sub/", "back/f", "live/1", "next/2", "doomed/f", "log", "p", "q")
+    with Moves(here, "sub/") as moves, Index(here) as index:
+        with delayed(c):
+            for names in (("file", "sub/f1", "f2"), ("dir", "d1", "sub/d2"), ("back", "away", "back"), ("live", "old"),
+                          ("next", "live"), ("doomed", "bin"), ("log", "log.1")):
+                move(there, *names)
+            shutil.rmtree(there + "/bin")
+            make(there, "log")
+            exchange(there + "/p", there + "/q")
+        moves.expect(c, ("file", "f2"), ("sub/f1", "f2"), ("dir/", "sub/d2/"), ("d1/", "sub/d2/"), ("away/", "back/"),
+                     ("live/", "old/"), ("next/", "live/"), ("doomed/", None), ("bin/", None),
+                     (None, "log.1"), (None, "p"), (None, "q")) # a file's name that exists again is not removed
+        index.expect(c, tree(there))
+
+
+@test(unfinished=True)
+def directories_whose_numbers_share_a_shard_are_exchanged(c):
+    """Both need a mark in the same shard of fs/fuse/tables/inode_refs.c."""
+    here, there = watched_dir(c, "marks")
+    make(here, *["%d/" % i for i in range(65)])
+    shards = collections.defaultdict(list)
+    for name in os.listdir(here):
+        shards[os.stat(here + "/" + name).st_ino * 0x9e3779b97f4a7c15 % 2**64 >> 58].append(name + "/")
+    x, y = max(shards.values(), key=len)[:2]
+    with Moves(here) as moves:
+        exchange(there + "/" + x, there + "/" + y)
+        moves.expect(c, (x, y), (y, x))
+
+
+@test(unfinished=True)
+def no_copy_is_removed_while_the_path_to_its_new_name_is_in_use(c):
+    """Each group of changes has one name in use, and further removals that would make a mirror delete its files."""
+    here, there = watched_dir(c, "held")
+    make(here, "plain/f", "inner/f", "unpacked/deep/release/f", "outer/part", "outer/rest")
+    with Moves(here, "unpacked/", "unpacked/deep/", "outer/") as moves, Index(here) as index:
+        with contextlib.ExitStack() as uses:
+            with delayed(c):
+                move(there, "plain", "plain2")
+                make(there, "made/below/")
+                move(there, "inner", "made/below/inner")
+                move(there, "unpacked/deep/release", "release")
+                shutil.rmtree(there + "/unpacked")
+                move(there, "outer/part", "part")
+                move(there, "outer", "outer2")
+                for name in "plain2/f", "made", "release/f", "part":
+                    uses.enter_context(opened(here + "/" + name))
+            moves.expect(c)
+        index.expect(c, tree(there))
+        check({("plain/", "plain2/"), ("outer/part", "part"), ("outer/", "outer2/")} <= set(moves.poll()), str(moves.poll()))
+
+
+@test(limit=600, unfinished=True)
+def a_removal_waits_for_a_later_rename_that_is_still_in_the_history(c):
+    here, there = watched_dir(c, "backlog")
+    make(here, "first/f", "bulk/")
+    with Moves(here) as moves, Watch(here + "/bulk") as bulk, contextlib.ExitStack() as uses:
+        with delayed(c):
+            move(there, "first", "second")
+            for i in range(9000): # twice as many as the queue holds
+                os.mknod(there + "/bulk/%d" % i)
+            move(there, "second", "third")
+            uses.enter_context(opened(here + "/third/f"))
+        wait_until(lambda: (CREATE, "8999") in bulk.poll(), 300, "the backlog is replayed")
+        moves.expect(c)
+        uses.close()
+        moves.expect(c, ("first/", "third/"), ("second/", "third/"))
+
+
+@test(unfinished=True)
+def an_index_follows_a_directory_that_moves_below_its_old_name_or_above_its_parent(c):
+    """No single call can have both of these names."""
+    here, there = watched_dir(c, "nested")
+    make(here, "sunk/f", "parent/child/f")
+    with Index(here) as index:
+        with delayed(c):
+            move(there, "sunk", "temporary")
+            make(there, "sunk/")
+            move(there, "temporary", "sunk/sunk")
+            move(there, "parent/child", "child")
+            move(there, "parent", "child/parent")
+        index.expect(c, tree(there))
+        make(there, "sunk/sunk/later", "child/parent/later")
+        index.expect(c, tree(there))
+
+
+@test(up=False, unfinished=True)
+def renames_are_paired_only_once_the_last_release_cannot_take_the_mount_over(c):
+    """That release would execute the call. A rename that waits during the rise arrives as a pair."""
+    previous = released_programs(c)
+    del previous.environment["PAXFS_UNFINISHED"] # with it, that release claims the next feature level too
+    previous.up()
+    for k in 1, 2:
+        c.stop(k)
+        c.start(k)
+    here, there = watched_dir(c, "rising")
+    make(here, "early/f", "waiting/f")
+    with Moves(here) as moves, contextlib.ExitStack() as uses:
+        with delayed(c):
+            move(there, "early", "early2")
+            move(there, "waiting", "waiting2")
+            uses.enter_context(opened(here + "/waiting2/f"))
+        moves.expect(c, ("early/", None), (None, "early2/"))
+        c.stop(3)
+        c.start(3)
+        wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0 and has_pairs(c),
+                   60, "the feature level rises")
+        uses.close()
+        moves.expect(c, ("waiting/", "waiting2/"))
+
+
 @test(shared=True)
 def a_file_that_arrives_by_a_rename_raises_create_and_moved_to(c):
     here, there = watched_dir(c, "spool")
@@ -186,14 +320,14 @@ def a_file_that_arrives_by_a_rename_raises_create_and_moved_to(c):
 
 
 @test(shared=True)
-def the_new_name_of_a_file_is_reported_before_the_removal_of_the_old_one(c):
+def the_old_name_of_a_file_is_never_removed_before_the_new_one_is_reported(c):
     """A program could open the new name after the removal, which would delay a later arrival indefinitely."""
     here, there = watched_dir(c, "ordered")
     make(here, "old")
-    with Index(here) as index:
+    with Index(here) as index, Moves(here) as moves:
         move(there, "old", "new")
         wait_until(lambda: index.poll() == {"new"}, 30, "the rename is reported")
-        check(index.history[:2] == ["+new", "-old"], str(index.history))
+        check(moves.poll() == [("old", "new")] or index.history[:2] == ["+new", "-old"], str(index.history))
 
 
 @test(shared=True)
@@ -346,7 +480,7 @@ def a_locked_directory_delays_only_its_own_events(c):
             move(there, "locked/moved", "free/moved")
             make(there, *["locked/%d/" % i for i in range(300)], "free/new")
             os.unlink(there + "/free/gone")
-            free.expect((CREATE, "new"), (MOVED_FROM, "gone"), (MOVED_TO, "moved"))
+            free.expect((CREATE, "new"), (MOVED_FROM, "gone"), (CREATE if has_pairs(c) else MOVED_TO, "moved"))
             pool.submit(move, here, "free/own", "own").result(30)
         locked.expect((MOVED_FROM, "gone"), (MOVED_FROM, "moved"), (CREATE | ISDIR, "299"))
 
@@ -580,5 +714,45 @@ def a_kill_during_each_request_of_a_replayed_rename_changes_nothing(c):
             check(read(here + "/watched/name") == b"unwatched/file", "kill %d has left a placeholder" % request)
         if is_done:
             check(request > 8, "the requests of the replay were not counted")
+            note("%d requests" % request)
+            return
+
+
+@test(limit=600, unfinished=True)
+def a_kill_during_each_request_of_a_replayed_pair_changes_nothing(c):
+    """The directory returns to its old name before the next daemon starts, so the replayed call could succeed."""
+    need_resend()
+    for request in itertools.count(1):
+        here, there = watched_dir(c, "kill%d" % request)
+        make(here, "old/f")
+        if c.leader() == 1:
+            run(PAXFS, "leader", "transfer", "--state", c.state(1))
+        with Moves(here) as moves, contextlib.ExitStack() as stack:
+            replayer = await_active(c)
+            with delayed(c):
+                move(there, "old", "new")
+                os.utime(c.mnt(1))
+                replies = stack.enter_context(slow_replies(c))
+            pid = c.pid(1)
+            holder = holder_of(pid)
+            while not (is_done := moves.poll()) and replies() < request:
+                time.sleep(0.002)
+            os.kill(holder, signal.SIGSTOP)
+            try:
+                os.kill(pid, signal.SIGKILL)
+                stack.close()
+                move(there, "new", "old")
+                before = state_of(there, ["old", "old/f"])
+            finally:
+                os.kill(holder, signal.SIGCONT)
+            await_active(c, other_than=replayer)
+            wait_until(lambda: errno_of(os.readlink, "/proc/%d/exe" % replayer), 30, "the previous replayer has ended")
+            wait_until(lambda: ("new/", "old/") in moves.poll(), 30, "the last rename is reported")
+            os.utime(c.mnt(1))
+            check(state_of(there, ["old", "old/f"]) == before, "kill %d has changed a file" % request)
+            check(all(None not in pair for pair in moves.poll()), "kill %d has split a pair: %s" % (request, moves.poll()))
+            check(tree(here) == {"old/", "old/f"}, "kill %d has left a placeholder" % request)
+        if is_done:
+            check(request > 4, "the requests of the replay were not counted")
             note("%d requests" % request)
             return

@@ -4,6 +4,7 @@ With PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the
 import contextlib, itertools, os, time
 
 import watchers
+from cached_files import opened
 from harness import Failed, check, run, test, wait_until
 from inotify import await_active, notify
 from trees import write
@@ -123,3 +124,20 @@ def watchman_notices_each_kind_of_change(c):
 @test()
 def a_path_unit_notices_each_kind_of_change(c):
     check_row(c, watchers.PathUnits, follows=())
+
+
+@test(unfinished=True)
+def watchdog_and_inotifywait_follow_renames_also_of_a_directory_in_use(c):
+    here, there = c.mnt(1, "tree"), c.mnt(2, "tree")
+    run("sh", "-ec", "mkdir -p tree/local/barrier tree/used; touch tree/file", cwd=c.mnt(1))
+    notify(c, "on")
+    await_active(c)
+    with watchers.Watchdog(c, here) as watchdog, watchers.Inotifywait(c, here) as inotifywait, opened(here + "/used"):
+        for watcher in watchdog, inotifywait:
+            catch_up(watcher)
+        run("sh", "-ec", "mv used used2; mv file file2", cwd=there)
+        lines = ["moved {0}/used {0}/used2", "moved {0}/file {0}/file2", "created {0}/file2"]
+        wait_until(lambda: all(line.format(here) in watchdog.output() for line in lines), 20, "watchdog reports the renames")
+        write(there + "/used2/later", b"")
+        for watcher in watchdog, inotifywait:
+            check(not missed(watcher, [(CREATED, "used2/later")]), watcher.output())
