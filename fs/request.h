@@ -104,6 +104,9 @@ struct request {
     struct command *fenced;
     uint64_t full_ns; /* since when a change waits for space; 0: it does not; set by the node */
     bool is_over_quota, is_last_try; /* of a change that waits for space; set by the node */
+    /* Likewise: the usage at which it fits, if space can be reclaimed for it, and how much more is
+     * to be reclaimed because other changes have taken that space before. */
+    uint64_t space_target, space_margin;
     struct claimed claimed; /* what it waits for; the caller's, but of a change the node's */
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t result_slot; /* of a synchronous change, or 0 if unknown; set by the node */

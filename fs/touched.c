@@ -75,6 +75,8 @@ struct touched touched_by(const struct fs_command *c)
         return t;
     case FS_READ: /* changes only atimes, which may be stale anyway */
     case FS_REAP:
+    case FS_HOLD:
+    case FS_RECLAIM: /* no host with a session holds the files */
     case FS_SESSION_OPEN:
     case FS_SET_CAPACITY:
     case FS_VERIFY:

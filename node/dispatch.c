@@ -216,6 +216,7 @@ static void on_tick(uv_timer_t *handle)
         {observers_tick, PART(host), TILL_CLOSING},
         {reaper_tick, PART(reaper), WITH_CORE},
         {pending_space_tick, PART(pending_space), WITH_CORE},
+        {orphan_review_tick, PART(orphan_review), WITH_CORE},
         {repair_tick, PART(repair), WITH_CORE},
         {changes_tick, PART(changes), WITH_CORE},
         {admission_tick, PART(admissions), WITH_CORE},

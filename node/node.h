@@ -62,6 +62,7 @@
 #include "node/space/reaper.h"
 #include "node/writebehind/recalls.h"
 #include "node/writebehind/returned.h"
+#include "node/space/orphan_review.h"
 #include "node/space/pending_space.h"
 #include "node/integrity/repair.h"
 #include "node/waiting_room.h"
@@ -136,6 +137,7 @@ struct node {
     struct recalls recalls;
     struct returned returned;
     struct pending_space pending_space;
+    struct orphan_review orphan_review;
 
     struct light light;
     struct chunk_server chunk_server;

@@ -185,7 +185,8 @@ void node_init(struct node *n)
     n->promotion.host = n->copies.host = n->migration.host = h;
     n->restart.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
-    n->pending_space.reports = &n->inode_reports;
+    n->pending_space.reports = n->orphan_review.reports = &n->inode_reports;
+    n->orphan_review.host = h;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
     n->recalls.inquiry.host = h;

@@ -3,7 +3,7 @@
 #include "base/cursor.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_overtaking.h"
-#include "fs/store/space.h"
+#include "fs/apply/apply_space.h"
 
 enum { SETATTR_KNOWN = (FS_SET_UNOPENED << 1) - 1 };
 
@@ -49,7 +49,7 @@ int apply_setattr(struct apply *a)
     rc = set & FS_SET_MODE ? apply_acl_chmod_growth(a, &inode, &growth) : 0;
     if (rc == 0)
         rc = set & FS_SET_SIZE ? apply_size(a, &inode, a->c->size, growth)
-                               : space_check(&a->s->meta, growth);
+                               : apply_check_space(a, growth);
     if (rc)
         return rc;
     if (set & FS_SET_MODE) {

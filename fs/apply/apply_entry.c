@@ -4,6 +4,7 @@
 
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_space.h"
 #include "fs/store/chunk.h"
 #include "fs/store/orphan.h"
 #include "fs/store/space.h"
@@ -24,7 +25,7 @@ static int check_name_room(const struct apply *a, const struct dirent_name *n, u
 {
     uint64_t growth = space_of_name(n->size) + more;
     int rc = dirent_add_growth(a->s, n, &growth);
-    return rc ? rc : space_check(&a->s->meta, growth);
+    return rc ? rc : apply_check_space(a, growth);
 }
 
 /* There is room for a new object under that name, and for @more that it takes. */
@@ -166,7 +167,7 @@ int apply_tmpfile(struct apply *a)
     struct inode inode = apply_new_inode(a, &parent, S_IFREG | permissions(a->c->mode));
     rc = apply_acl_inherit(a, &parent, &inode, &acl);
     if (rc == 0)
-        rc = space_check(&a->s->meta, SPACE_INODE + acl.space);
+        rc = apply_check_space(a, SPACE_INODE + acl.space);
     if (rc == 0)
         rc = apply_quota_check_new(a, &parent, &inode, 0);
     if (rc)

@@ -3,7 +3,8 @@
  * Invariant: a quota's usage plus the unspent grants of open claim generations grows only up to its
  * limit. A write-behind change spends an upper bound of its growth that depends on the command and
  * the file size alone, so the write buffer and the store subtract the same amount. Only a restore
- * (FS_GID_RESTORE) and a late change (fs/apply/apply_late.h) can exceed a limit. */
+ * (FS_GID_RESTORE), a late change (fs/apply/apply_late.h) and the deleted files that a returning
+ * host still uses (fs/store/orphans/holds.h) can exceed a limit. */
 #include "fs/apply/apply_quota.h"
 
 #include <errno.h>
@@ -208,7 +209,8 @@ static int refuse(struct apply *a, const struct quota *q)
         return rc;
     /* Deleted files count until all hosts have released them, and truncated data until it is
      * reaped. */
-    a->outcome->from = q->used[QUOTA_UNLINKED] > 0 || record_count(a->s, a->s->txn, DB_STALE) > 0;
+    a->outcome->from = q->used[QUOTA_UNLINKED] > q->used[QUOTA_WAITING_INODES] ||
+                       record_count(a->s, a->s->txn, DB_STALE) > 0;
     return EDQUOT;
 }
 

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_space.h"
 #include "fs/store/space.h"
 #include "migrate/old_rules.h"
 
@@ -99,7 +100,7 @@ static int check_room(const struct apply *a, const struct rename *r)
     int rc = dirent_add_growth(a->s, &r->old.name, &after);
     if (rc == 0)
         rc = dirent_add_growth(a->s, &r->new.name, &after);
-    return rc ? rc : space_check(&a->s->meta, after > before ? after - before : 0);
+    return rc ? rc : apply_check_space(a, after > before ? after - before : 0);
 }
 
 /* Also sets the quotas of the moved inode and of the whiteout. */

@@ -4,6 +4,7 @@
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_overtaking.h"
 #include "fs/store/orphan.h"
+#include "fs/store/orphans/holds.h"
 #include "migrate/old_rules.h"
 
 /* A host may have write-behind changes to its claimed inodes that are not in the log yet. */
@@ -89,7 +90,8 @@ int apply_put_changed(struct apply *a, struct inode *inode)
     inode->slot = a->slot;
     inode->author = a->author;
     (void)claims_rejoin(a->s->claims, inode);
-    return inode_put(a->s, inode);
+    int rc = inode_put(a->s, inode);
+    return rc || inode->attr.nlink > 0 ? rc : hold_on_changed(a->s, inode);
 }
 
 int apply_put_modified(struct apply *a, struct inode *inode)

@@ -7,8 +7,9 @@
 
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_setting.h"
+#include "fs/apply/apply_space.h"
+#include "fs/store/orphans/holds.h"
 #include "fs/store/read/job_record.h"
-#include "fs/store/space.h"
 #include "fs/store/versions.h"
 
 /* ENOENT: there is none, or the name has passed to another snapshot than that of the command. */
@@ -22,8 +23,14 @@ static int find(struct apply *a, struct tree_snapshot *t)
     return rc == -ENOENT ? ENOENT : rc;
 }
 
-/* Counts the snapshots that a new one of @rule expires, and with @deletes, deletes them. One that is
- * in use stays until the rule's next snapshot. */
+static int delete_snapshot(struct store *s, struct tree_snapshot *t)
+{
+    int rc = tree_snapshot_delete(s, t);
+    return rc ? rc : holds_on_snapshot_deleted(s, tree_snapshot_slot(t));
+}
+
+/* Counts the snapshots that a new one of @rule expires, and with @deletes, deletes them. One that
+ * is in use stays until the rule's next snapshot. */
 static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool deletes,
                            uint64_t *count)
 {
@@ -39,7 +46,7 @@ static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool d
             continue;
         ++*count;
         if (deletes)
-            rc = tree_snapshot_delete(s, &t);
+            rc = delete_snapshot(s, &t);
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -74,7 +81,7 @@ static int check_snapshot(struct apply *a, uint64_t reserve)
     rc = check_count(a, rule);
     if (rc)
         return rc;
-    return space_check(&a->s->meta, reserve > totals->reserve ? reserve - totals->reserve : 0);
+    return apply_check_space(a, reserve > totals->reserve ? reserve - totals->reserve : 0);
 }
 
 int apply_snapshot(struct apply *a)
@@ -104,7 +111,7 @@ int apply_snapshot_delete(struct apply *a)
     struct tree_snapshot t;
     int rc = find(a, &t);
     if (rc == 0)
-        rc = tree_snapshot_delete(a->s, &t);
+        rc = delete_snapshot(a->s, &t);
     if (rc == 0 && a->s->snapshots->totals.count == 0)
         versions_set_reserve(a->s, 0);
     return rc;

@@ -3,6 +3,7 @@
 
 #include "base/cursor.h"
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_space.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
@@ -64,7 +65,7 @@ int apply_put_xattr(struct apply *a, struct inode *inode, const char *name, size
     uint64_t after = space_of_xattr(name_size, size);
     rc = xattr_add_growth(a->s, inode->attr.ino, name, name_size, &after);
     if (rc == 0)
-        rc = space_check(&a->s->meta, after > before ? after - before : 0);
+        rc = apply_check_space(a, after > before ? after - before : 0);
     return rc ? rc : xattr_set(a->s, inode, name, name_size, record_val(value, size));
 }
 

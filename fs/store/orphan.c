@@ -1,13 +1,10 @@
 #include "fs/store/orphan.h"
 
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "base/assert.h"
-#include "base/cursor.h"
 #include "fs/store/chunk.h"
-#include "fs/store/records/kind_key.h"
+#include "fs/store/orphans/holds.h"
 #include "fs/store/records/record.h"
 #include "fs/store/stale.h"
 #include "fs/store/tree_snapshots.h"
@@ -15,123 +12,12 @@
 
 enum {
     FREED_AT_ONCE_BLOCKS = 256 * 8, /* a chunk has 8 blocks at least: 256 chunks at most */
-    ORPHAN_VERSION = 1,
-    /* version, slot of the orphaning, count, node ids in ascending order */
-    HELD_SIZE_MAX = 1 + 8 + 1 + SESSIONS_MAX * 8,
-    NUMBERS_SIZE_MAX = 1 + 2 * 8, /* version, numbers */
+    NUMBERS_SIZE_MAX = 1 + 2 * 8,   /* version, numbers */
 };
-
-enum kind {
-    HELD = 0,     /* ino -> who holds it */
-    GARBAGE = 1,  /* data id -> blocks of the chunks still there; if a snapshot existed, also the
-                     slot from which on no named file has had them */
-    RELEASED = 2, /* ino: nobody holds it; to be freed */
-    ENDED = 3,    /* node -> slot at which its session ended, inode number from which on to look:
-                     it holds nothing any more of what was an orphan then */
-};
-
-struct holders {
-    uint64_t slot;
-    uint32_t count;
-    uint64_t nodes[SESSIONS_MAX];
-};
-
-static MDB_val holders_encode(const struct holders *h, uint8_t bytes[HELD_SIZE_MAX])
-{
-    struct writer w = writer_of(bytes, HELD_SIZE_MAX);
-    write_u8(&w, ORPHAN_VERSION);
-    write_u64(&w, h->slot);
-    write_u8(&w, (uint8_t)h->count);
-    for (uint32_t i = 0; i < h->count; i++)
-        write_u64(&w, h->nodes[i]);
-    ASSERT(!w.failed);
-    return record_val(bytes, w.size);
-}
-
-static int holders_decode(MDB_val value, struct holders *h)
-{
-    struct cursor c = cursor_of(value.mv_data, value.mv_size);
-    if (cursor_u8(&c) != ORPHAN_VERSION)
-        return -EBADMSG;
-    h->slot = cursor_u64(&c);
-    h->count = cursor_u8(&c);
-    if (h->count > SESSIONS_MAX)
-        return -EBADMSG;
-    for (uint32_t i = 0; i < h->count; i++)
-        h->nodes[i] = cursor_u64(&c);
-    return cursor_done(&c) ? 0 : -EBADMSG;
-}
-
-static int compare_nodes(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
-/* The nodes of all sessions, sorted: the table's order is not the same on every replica. */
-static void holders_of_all(const struct store *s, struct holders *h)
-{
-    h->count = 0;
-    for (size_t i = 0; i < SESSIONS_MAX; i++) {
-        const struct session *session = &s->sessions->sessions[i];
-        if (session->node != 0 && !session->is_expired)
-            h->nodes[h->count++] = session->node;
-    }
-    qsort(h->nodes, h->count, sizeof h->nodes[0], compare_nodes);
-}
-
-static bool holders_remove(struct holders *h, uint64_t node)
-{
-    for (uint32_t i = 0; i < h->count; i++) {
-        if (h->nodes[i] != node)
-            continue;
-        h->count--;
-        memmove(&h->nodes[i], &h->nodes[i + 1], (h->count - i) * sizeof h->nodes[0]);
-        return true;
-    }
-    return false;
-}
 
 bool orphan_is_large(const struct inode *inode)
 {
     return inode->attr.blocks > FREED_AT_ONCE_BLOCKS;
-}
-
-/* A record of @kind that says what waits to be reaped; counted where it is new. */
-static int garbage_put(struct store *s, enum kind kind, uint64_t number, const uint64_t *numbers,
-                       uint32_t count, bool is_new)
-{
-    uint8_t key[KIND_KEY_SIZE], value[NUMBERS_SIZE_MAX];
-    struct writer w = writer_of(value, sizeof value);
-    write_u8(&w, ORPHAN_VERSION);
-    for (uint32_t i = 0; i < count; i++)
-        write_u64(&w, numbers[i]);
-    ASSERT(!w.failed);
-    if (is_new)
-        s->meta.garbage++;
-    return record_put(s, DB_ORPHANS, kind_key(key, kind, number), record_val(value, w.size));
-}
-
-static int garbage_decode(MDB_val value, uint64_t *numbers, uint32_t count)
-{
-    struct cursor c = cursor_of(value.mv_data, value.mv_size);
-    if (cursor_u8(&c) != ORPHAN_VERSION)
-        return -EBADMSG;
-    for (uint32_t i = 0; i < count; i++)
-        numbers[i] = cursor_u64(&c);
-    return cursor_done(&c) ? 0 : -EBADMSG;
-}
-
-static int garbage_remove(struct store *s, enum kind kind, uint64_t number)
-{
-    uint8_t bytes[KIND_KEY_SIZE];
-    MDB_val key = kind_key(bytes, kind, number), value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, key, &value);
-    if (rc)
-        return rc;
-    ASSERT(s->meta.garbage > 0);
-    s->meta.garbage--;
-    return record_remove(s, DB_ORPHANS, key, value);
 }
 
 /* Removes the chunks of @data, which no named file has had since @slot. */
@@ -217,110 +103,89 @@ static int release(struct store *s, struct inode *inode)
     return rc;
 }
 
-static int hold(struct store *s, uint64_t ino, struct holders *h)
+/* As release(); @ino may be 0. */
+static int release_ino(struct store *s, uint64_t ino)
 {
-    uint8_t key[KIND_KEY_SIZE], value[HELD_SIZE_MAX];
-    h->slot = s->meta.applied;
-    return record_insert(s, DB_ORPHANS, kind_key(key, HELD, ino), holders_encode(h, value));
+    struct inode inode;
+    int rc = ino ? inode_get(s, ino, &inode) : 0;
+    return rc || !ino ? rc : release(s, &inode);
 }
 
 int orphan_add(struct store *s, struct inode *inode)
 {
     ASSERT(inode->attr.nlink == 0);
     s->meta.orphans++;
-    struct holders h;
-    holders_of_all(s, &h);
-    return h.count ? hold(s, inode->attr.ino, &h) : release(s, inode);
+    uint64_t released;
+    int rc = hold_add(s, inode->attr.ino, 0, &released);
+    return rc || !released ? rc : release(s, inode);
 }
 
 int orphan_add_tmpfile(struct store *s, const struct inode *inode, uint64_t node)
 {
     ASSERT(inode->attr.nlink == 0);
     s->meta.orphans++;
-    struct holders h = {.count = 1, .nodes = {node}};
-    return hold(s, inode->attr.ino, &h);
+    uint64_t released;
+    return hold_add(s, inode->attr.ino, node, &released);
 }
 
 int orphan_adopt(struct store *s, uint64_t ino)
 {
-    uint8_t bytes[KIND_KEY_SIZE];
-    MDB_val key = kind_key(bytes, HELD, ino), value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, key, &value);
+    int rc = hold_remove(s, ino);
     if (rc)
         return rc;
     ASSERT(s->meta.orphans > 0);
     s->meta.orphans--;
-    return record_remove(s, DB_ORPHANS, key, value);
-}
-
-/* @value: of the held orphan @ino, as stored. */
-static int forget_at(struct store *s, uint64_t ino, MDB_val value, uint64_t node)
-{
-    struct holders h;
-    int rc = holders_decode(value, &h);
-    if (rc || !holders_remove(&h, node))
-        return rc;
-    uint8_t bytes[KIND_KEY_SIZE], left[HELD_SIZE_MAX];
-    MDB_val key = kind_key(bytes, HELD, ino);
-    if (h.count > 0)
-        return record_put(s, DB_ORPHANS, key, holders_encode(&h, left));
-    rc = record_remove(s, DB_ORPHANS, key, value);
-    if (rc)
-        return rc;
-    struct inode inode;
-    rc = inode_get(s, ino, &inode);
-    return rc ? rc : release(s, &inode);
+    return 0;
 }
 
 int orphan_forget(struct store *s, uint64_t ino, uint64_t node)
 {
-    uint8_t key[KIND_KEY_SIZE];
-    MDB_val value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, kind_key(key, HELD, ino), &value);
-    if (rc)
-        return rc == -ENOENT ? 0 : rc;
-    return forget_at(s, ino, value, node);
-}
-
-static bool holders_has(const struct holders *h, uint64_t node)
-{
-    for (uint32_t i = 0; i < h->count; i++)
-        if (h->nodes[i] == node)
-            return true;
-    return false;
+    uint64_t released;
+    int rc = hold_forget(s, ino, node, &released);
+    return rc ? rc : release_ino(s, released);
 }
 
 int64_t orphan_list(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t from,
                     uint64_t *inos, size_t room)
 {
+    struct holder_table table;
+    struct hold h;
     size_t count = 0;
-    for (uint64_t ino = from; count < room; ino++) {
-        MDB_val value;
-        struct holders h;
-        int rc = kind_key_seek(s, txn, HELD, &ino, &value);
-        if (rc == -ENOENT)
-            break;
-        if (rc == 0)
-            rc = holders_decode(value, &h);
-        if (rc)
-            return rc;
-        if (holders_has(&h, node))
-            inos[count++] = ino;
+    int rc = holder_table_read(s, txn, &table);
+    while (rc == 0 && count < room && (rc = hold_seek(s, txn, HELD, from, &h)) == 0) {
+        if (holders_have(&h.holders, holder_id(&table, node)))
+            inos[count++] = h.ino;
+        from = h.ino + 1;
     }
-    return (int64_t)count;
+    return rc && rc != -ENOENT ? rc : (int64_t)count;
 }
 
 int orphan_forget_all(struct store *s, uint64_t node)
 {
-    if (s->meta.orphans == 0)
-        return 0;
-    uint8_t key[KIND_KEY_SIZE];
-    MDB_val value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, kind_key(key, ENDED, node), &value);
-    if (rc && rc != -ENOENT)
-        return rc;
     uint64_t numbers[] = {s->meta.applied, 0};
-    return garbage_put(s, ENDED, node, numbers, 2, rc == -ENOENT);
+    return s->meta.orphans ? garbage_set(s, ENDED, node, numbers, 2) : 0;
+}
+
+/* A partly freed inode would read as zeroes on a host that has it open. The inode therefore goes in
+ * this slot, even if that exceeds the slot's deletions by those of one file. */
+int orphan_reclaim(struct store *s)
+{
+    struct inode inode;
+    uint64_t slot = UINT64_MAX, ino = 0;
+    int rc = hold_seek_in_order(s, s->txn, &slot, &ino);
+    if (rc)
+        return rc;
+    rc = hold_remove(s, ino);
+    if (rc == 0)
+        rc = inode_get(s, ino, &inode);
+    if (rc)
+        return rc == -ENOENT ? -EIO : rc;
+    if (s->deletions_left >= cost_of(&inode))
+        return release(s, &inode);
+    s->deletions_left = cost_of(&inode);
+    rc = release(s, &inode);
+    s->deletions_left = 0;
+    return rc;
 }
 
 static int reap_data(struct store *s, uint64_t number, MDB_val value)
@@ -351,17 +216,13 @@ static int reap_inode(struct store *s, uint64_t ino)
 /* The next held orphan at or above *@ino: @node does not hold it if it was one before @slot. */
 static int end_one(struct store *s, uint64_t node, uint64_t slot, uint64_t *ino)
 {
-    MDB_val value = {0};
-    struct holders h;
-    int rc = kind_key_seek(s, s->txn, HELD, ino, &value);
-    if (rc == 0)
-        rc = holders_decode(value, &h);
+    struct hold h;
+    int rc = hold_seek(s, s->txn, HELD, *ino, &h);
     if (rc)
         return rc;
-    uint64_t found = *ino;
-    *ino = found + 1;
+    *ino = h.ino + 1;
     s->deletions_left--;
-    return h.slot < slot ? forget_at(s, found, value, node) : 0;
+    return h.holders.slot < slot ? orphan_forget(s, h.ino, node) : 0;
 }
 
 static int reap_session(struct store *s, uint64_t node, MDB_val value)
@@ -399,6 +260,8 @@ static int reap_stale(struct store *s)
     rc = chunk_remove(s, t.data, &t.range, removal, &inode.attr.blocks);
     if (rc == 0 && inode.attr.blocks != before)
         rc = inode_put(s, &inode);
+    if (rc == 0 && inode.attr.nlink == 0)
+        rc = hold_on_changed(s, &inode);
     return rc ? rc : stale_shrink(s, &t);
 }
 
@@ -410,6 +273,10 @@ static int reap_one(struct store *s)
     int rc = kind_key_seek(s, s->txn, ENDED, &number, &value);
     if (rc == 0)
         return reap_session(s, number, value);
+    if (rc == -ENOENT && holder_table_is_used(s))
+        rc = holds_sweep_held(s, &number);
+    if (rc == 0)
+        return release_ino(s, number);
     number = 0;
     if (rc == -ENOENT)
         rc = kind_key_seek(s, s->txn, RELEASED, &number, &value);
@@ -428,5 +295,21 @@ int orphan_reap(struct store *s)
     int rc = 0;
     while (rc == 0 && s->deletions_left > 0)
         rc = reap_one(s);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Stops at a file that must be freed later, so that such files do not accumulate as used space. */
+int orphan_reap_waiting(struct store *s)
+{
+    bool is_freeing = false;
+    int rc = holder_table_is_used(s) ? 0 : -ENOENT;
+    while (rc == 0 && s->deletions_left > 0 && !is_freeing) {
+        uint64_t released;
+        rc = holds_sweep_waiting(s, &released);
+        if (rc == 0)
+            rc = release_ino(s, released);
+        if (rc == 0 && released)
+            rc = garbage_note(s, RELEASED, UINT64_MAX, &is_freeing);
+    }
     return rc == -ENOENT ? 0 : rc;
 }

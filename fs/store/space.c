@@ -1,6 +1,5 @@
 #include "fs/store/space.h"
 
-#include <errno.h>
 #include <stdbool.h>
 
 #include "base/assert.h"
@@ -31,21 +30,13 @@ void space_change(struct meta *m, int64_t bytes)
         space_add(m, (uint64_t)bytes);
 }
 
-static int check_limit(uint64_t space, uint64_t limit, uint64_t growth)
+bool space_fits(uint64_t space, uint64_t limit, uint64_t growth)
 {
-    if (growth == 0 || limit == 0)
-        return 0;
-    bool is_full = space >= limit;
-    return is_full || growth > limit - space ? ENOSPC : 0;
+    return growth == 0 || limit == 0 || (space < limit && growth <= limit - space);
 }
 
-int space_check(const struct meta *m, uint64_t growth)
-{
-    return check_limit(m->space, m->capacity, growth);
-}
-
-int space_check_mapped(const struct meta *m, uint64_t growth)
+uint64_t space_limit_of_mappings(const struct meta *m)
 {
     uint64_t limit = m->capacity + m->capacity / 64;
-    return check_limit(m->space, limit < m->capacity ? UINT64_MAX : limit, growth);
+    return limit < m->capacity ? UINT64_MAX : limit;
 }

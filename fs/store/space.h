@@ -60,10 +60,10 @@ void space_subtract(struct meta *m, uint64_t price);
 /* Adds or subtracts. */
 void space_change(struct meta *m, int64_t bytes);
 
-/* 0, or ENOSPC: there is no room for @growth bytes more. */
-int space_check(const struct meta *m, uint64_t growth);
-/* The same for the writeback of a mapping, whose program cannot repeat it. It may exceed the
+/* Returns true if @space may grow by @growth bytes under @limit; a limit of 0 is none. */
+bool space_fits(uint64_t space, uint64_t limit, uint64_t growth);
+/* The limit for the writeback of a mapping, whose program cannot repeat it. It exceeds the
  * capacity by a 64th, which is within the reserve of every disk (state/shares.h). */
-int space_check_mapped(const struct meta *m, uint64_t growth);
+uint64_t space_limit_of_mappings(const struct meta *m);
 
 #endif

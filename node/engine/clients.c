@@ -26,6 +26,7 @@ struct numbered {
 #define UNDECIDED_MAX  (SUBMITS_MAX - 2)
 #define FULL_NS_MAX    (15 * NS_PER_S) /* a host that died has lost its session by then */
 #define FULL_AGAIN_NS  (100 * NS_PER_MS)
+#define MARGIN_MAX     (64 * MIB)
 #define SPACE_OF_SMALL 4096 /* bytes: enough for a name and its inode */
 
 static_assert(SESSION_OPEN_MAX <= UNDECIDED_MAX, "one epoch's commands fit the core");
@@ -460,6 +461,12 @@ static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outco
 {
     struct request *r = n->request;
     uint64_t now_ns = clock_now_ns();
+    r->space_target = outcome->error == ENOSPC ? outcome->from : 0;
+    if (r->space_target) {
+        r->is_over_quota = r->is_last_try = false;
+        r->full_ns = now_ns;
+        return true;
+    }
     bool may_fit = outcome->error == ENOSPC || (outcome->error == EDQUOT && outcome->from);
     if (!may_fit || !r->patient || r->is_last_try ||
         (r->full_ns && now_ns - r->full_ns > FULL_NS_MAX))
@@ -543,7 +550,7 @@ static struct request *take_full(struct clients *c, uint64_t *space, bool ends)
     DL_FOREACH(c->full, r)
     {
         bool is_due = now_ns - r->numbered_ns > FULL_AGAIN_NS && space_for(r) <= *space;
-        if (ends || is_due)
+        if (r->space_target == 0 && (ends || is_due))
             break;
     }
     if (r) {
@@ -585,6 +592,35 @@ void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come)
         else
             end(c, r, 0, &full);
     }
+}
+
+bool clients_on_usage(struct clients *c, uint64_t space, struct fs_command *reclaim)
+{
+    struct request *r, *next;
+    uint64_t now_ns = clock_now_ns();
+    bool has_repeated = false;
+    *reclaim = (struct fs_command){.op = FS_RECLAIM};
+    pthread_mutex_lock(&c->lock);
+    DL_FOREACH_SAFE(c->full, r, next)
+    {
+        if (r->space_target == 0)
+            continue;
+        bool fits = space <= r->space_target;
+        if (fits && r->space_margin < MARGIN_MAX) /* otherwise small changes could starve it */
+            r->space_margin = 2 * r->space_margin + CHUNK_SIZE;
+        if (fits || now_ns > r->full_ns + FULL_AGAIN_NS) {
+            take_out(r);
+            wait_again_locked(c, r);
+            has_repeated = true;
+        } else if (r->space_target > reclaim->size) {
+            reclaim->size = r->space_target;
+            reclaim->offset = r->space_margin;
+        }
+    }
+    pthread_mutex_unlock(&c->lock);
+    if (has_repeated)
+        c->wake(c->wake_context);
+    return reclaim->size > 0;
 }
 
 /* Requests of the epoch before go on to wait for their own results.

@@ -19,7 +19,8 @@
  * numbered anew: deleted files may be about to give space back (node/space/pending_space.h). So
  * does one that is refused for what another host has claimed, until that term is over
  * (fs/store/claims.h). Both are for patient ones: others end with the error, but for those that say
- * that they await terms. */
+ * that they await terms. Any change for which space can be reclaimed (fs/apply/apply_space.h) waits
+ * for clients_on_usage() instead, without a time limit. */
 #ifndef NODE_CLIENTS_H
 #define NODE_CLIENTS_H
 
@@ -83,6 +84,10 @@ bool clients_want_space(struct clients *c);
  * @is_more_to_come: the others go on waiting, else they end with ENOSPC, or try once more if they
  * fit now or exceeded a quota. */
 void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come);
+/* Loop thread. The usage is @space: repeats the changes that wait for reclaimed space and fit now,
+ * or have waited for a while. Returns true if others remain, and sets @reclaim to the FS_RECLAIM for
+ * the one that lacks the least. */
+bool clients_on_usage(struct clients *c, uint64_t space, struct fs_command *reclaim);
 struct claims;
 /* Any thread. Changes wait for the end of a term; how many for that of @term. */
 bool clients_wait_for_terms(struct clients *c);

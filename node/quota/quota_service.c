@@ -131,9 +131,9 @@ static uint32_t pack_quota(struct buffer *b, const struct host *h, struct store_
     else
         pack_key_text(b, "path", NULL);
     pack_key_u64(b, "inode", q->root);
-    pack_key_u64(b, "used_bytes", q->used[QUOTA_BYTES]);
+    pack_key_u64(b, "used_bytes", quota_usage(q, QUOTA_BYTES));
     pack_limit(b, "limit_bytes", q->limit[QUOTA_BYTES]);
-    pack_key_u64(b, "used_inodes", q->used[QUOTA_INODES]);
+    pack_key_u64(b, "used_inodes", quota_usage(q, QUOTA_INODES));
     pack_limit(b, "limit_inodes", q->limit[QUOTA_INODES]);
     pack_key_bool(b, "counting", is_counting);
     owner_service_pack(b, h, &q->owner);

@@ -21,7 +21,7 @@ static void add(struct summary *s, const struct quota *q)
 {
     bool is_nearly_full = false;
     for (int i = 0; i < QUOTA_LIMITS; i++) {
-        double ratio = q->limit[i] ? (double)q->used[i] / (double)q->limit[i] : 0;
+        double ratio = q->limit[i] ? (double)quota_usage(q, i) / (double)q->limit[i] : 0;
         is_nearly_full |= ratio >= NEARLY_FULL;
         if (ratio > s->ratio) {
             s->ratio = ratio;

@@ -10,6 +10,8 @@
 #include "base/tally.h"
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/locks.h"
+#include "fs/store/orphans/holders.h"
+#include "fs/store/reader.h"
 #include "fs/store/records/damage.h"
 #include "base/text/advice.h"
 #include "node/transfer/compactor.h"
@@ -557,8 +559,9 @@ static uint64_t bytes_held(const struct host *h, struct store_reader *reader, ui
     uint64_t inos[HELD_LOOKED_AT], bytes_max = 0;
     struct transport_peer_view peer;
     EACH_SEAT (h, seat) {
-        uint64_t bytes = 0;
-        if (seat == h->self || roster_connected(h, seat, &peer))
+        uint64_t bytes = 0, epoch = 0;
+        (void)store_session_epoch(reader, h->membership.members[seat].node, &epoch);
+        if (seat == h->self || epoch == 0 || roster_connected(h, seat, &peer))
             continue;
         int64_t count =
             store_orphans(reader, h->membership.members[seat].node, 0, inos, ARRAY_COUNT(inos));
@@ -574,6 +577,20 @@ static uint64_t bytes_held(const struct host *h, struct store_reader *reader, ui
     return bytes_max;
 }
 
+/* The members for which deleted files are waiting. */
+static uint32_t awaited_members(const struct host *h, struct store_reader *reader)
+{
+    struct holder_table table;
+    uint32_t seats = 0;
+    if (holder_table_read(reader->s, reader->txn, &table) < 0)
+        return 0;
+    EACH_SEAT (h, seat) {
+        const struct orphan_holder *holder = holder_of_node(&table, h->membership.members[seat].node);
+        seats |= holder && holder->waiting_files ? UINT32_C(1) << seat : 0;
+    }
+    return seats;
+}
+
 static void pack_space(struct buffer *b, const struct host *h)
 {
     struct store_usage usage = {0};
@@ -583,14 +600,15 @@ static void pack_space(struct buffer *b, const struct host *h)
     uint32_t held_by = 0;
     if (store_look(h->store, &reader) == 0) {
         (void)store_usage(reader, &usage);
-        held = bytes_held(h, reader, &held_by);
+        held_by = awaited_members(h, reader);
+        held = bytes_held(h, reader, &held_by) + usage.reclaimable_space;
         store_look_end(reader);
     }
     size_t map = pack_begin(b, "space");
     pack_key_u64(b, "store_bytes", store_file_size(h->store));
     pack_key_u64(b, "store_free_bytes", store_free_bytes(h->store));
     pack_key_u64(b, "capacity", usage.capacity);
-    pack_key_u64(b, "used", usage.space);
+    pack_key_u64(b, "used", store_usage_used(&usage));
     pack_key_u64(b, "own_capacity", room_for_files(h));
     pack_key_bool(b, "disk_short", h->room.is_short);
     pack_key_u64(b, "disk_total", h->room.total);

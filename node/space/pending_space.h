@@ -9,7 +9,11 @@
  * A host that keeps a file open reports nothing, so the wait ends 1 s after the deletion. A stall
  * must not use up that second, because a false ENOSPC makes volumes/room.c purge a volume. The time
  * therefore counts only while this daemon runs and has no FS_FORGET in flight, and a silent host
- * gets another second when it returns. These extensions end 15 s after the deletion. */
+ * gets another second when it returns. These extensions end 15 s after the deletion.
+ *
+ * If that space does not suffice, this module reclaims the rest (fs/apply/apply_space.h). Deletions
+ * that follow each other without a pause delay this for only 2 s, because each write would
+ * otherwise wait for the next deletion. */
 #ifndef NODE_SPACE_PENDING_SPACE_H
 #define NODE_SPACE_PENDING_SPACE_H
 
@@ -23,6 +27,9 @@ struct pending_space {
     uint64_t tick_ns;            /* when the previous tick ran */
     _Atomic uint64_t running_ns; /* the time without stalls, and the clock of the deadlines */
     _Atomic uint64_t until_ns;   /* the deadline for releasing the file that was deleted last */
+    _Atomic uint64_t series_ns;  /* when the deletions without a pause began */
+    bool is_reclaiming;          /* an FS_RECLAIM is in flight */
+    uint64_t reclaimed_files, logged_ns; /* since the last log line, and its time */
     uint64_t peer_until_ns[MEMBERS_MAX]; /* the deadline of each host that has been silent */
 };
 

@@ -6,6 +6,7 @@
 
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/level.h"
 #include "base/limits.h"
 #include "base/text/units.h"
 #include "fs/job.h"
@@ -217,8 +218,11 @@ static void render_space(FILE *out, const msgpack_object *status)
              capacity ? units_bytes(capacity, b) : "", admin_get_u64(space, "inodes", 0));
     render_line(out, "space", line);
     if (held) {
+        uint64_t level = admin_get_u64(admin_get(status, "membership"), "level", 0);
         snprintf(line, sizeof line,
-                 "%s of deleted files will be freed within 10 s, unless %s reconnects",
+                 level >= LEVEL_ABSENT_FILES
+                     ? "%s of deleted files are kept for %s until their space is needed"
+                     : "%s of deleted files will be freed within 10 s, unless %s reconnects",
                  units_bytes(held, a), text_of(space, "held_by", b));
         render_line(out, "", line);
     }

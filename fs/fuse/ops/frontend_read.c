@@ -331,7 +331,8 @@ static void reply_usage(const struct read_op *op, const struct found *found)
     const uint64_t block_size = 4096;
     struct store_usage usage = found->u.usage.store;
     /* Without a capacity, the size of this host's disk counts. */
-    uint64_t total = usage.capacity, free = total > usage.space ? total - usage.space : 0;
+    uint64_t used = store_usage_used(&usage);
+    uint64_t total = usage.capacity, free = total > used ? total - used : 0;
     if (usage.capacity == 0) {
         total = usage.disk_total;
         free = usage.disk_free;
@@ -344,7 +345,7 @@ static void reply_usage(const struct read_op *op, const struct found *found)
         .f_bfree = free / block_size,
         .f_bavail = free / block_size,
         /* As many more as the space has room for: nothing else limits them. */
-        .f_files = usage.inodes + files,
+        .f_files = usage.inodes - usage.reclaimable_inodes + files,
         .f_ffree = files,
         .f_favail = files,
         .f_namemax = FILE_NAME_MAX,

@@ -103,7 +103,8 @@ static void read_usage(const struct read_op *op, struct store_reader *reader, st
         found->error = -ENODATA;
     if (found->error || found->has_no_slot)
         return;
-    snprintf(text, sizeof text, "bytes=%lu inodes=%lu", q.used[QUOTA_BYTES], q.used[QUOTA_INODES]);
+    snprintf(text, sizeof text, "bytes=%lu inodes=%lu", quota_usage(&q, QUOTA_BYTES),
+             quota_usage(&q, QUOTA_INODES));
     found_text(found, text);
 }
 

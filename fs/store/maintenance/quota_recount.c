@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fs/store/inode.h"
+#include "fs/store/orphans/holds.h"
 #include "fs/store/records/quota.h"
 
 struct tally {
@@ -115,6 +116,11 @@ static int count_inode(const struct recount *r, uint64_t ino)
     int rc = inode_read(r->s, r->txn, ino, &inode);
     if (rc)
         return rc;
+    struct hold hold;
+    rc = inode.attr.nlink ? -ENOENT : hold_read(r->s, r->txn, WAITING, ino, &hold);
+    if (rc && rc != -ENOENT)
+        return rc;
+    bool is_waiting = rc == 0;
     struct tally *t = find(r, inode.quota);
     if (inode.quota && !t)
         say(r, "inode %" PRIu64 " refers to quota %" PRIu64 ", which does not exist", ino,
@@ -123,6 +129,8 @@ static int count_inode(const struct recount *r, uint64_t ino)
         t->counted[QUOTA_BYTES] += inode.attr.blocks * 512;
         t->counted[QUOTA_INODES]++;
         t->counted[QUOTA_UNLINKED] += inode.attr.nlink == 0;
+        t->counted[QUOTA_WAITING_BYTES] += is_waiting ? inode.attr.blocks * 512 : 0;
+        t->counted[QUOTA_WAITING_INODES] += is_waiting;
     }
     return inode_is_dir(&inode) && inode.attr.nlink > 0 ? check_directory(r, &inode) : 0;
 }
@@ -145,7 +153,8 @@ static int count_inodes(const struct recount *r)
 
 static void compare(const struct recount *r, const struct tally *t)
 {
-    static const char *const names[QUOTA_COUNTERS] = {"bytes", "inodes", "unlinked inodes"};
+    static const char *const names[QUOTA_COUNTERS] = {"bytes", "inodes", "unlinked inodes",
+                                                      "waiting bytes", "waiting inodes"};
     if (t->root && !t->has_root)
         say(r, "directory %" PRIu64 " does not exist or does not refer to its quota %" PRIu64,
             t->root, t->id);

@@ -8,6 +8,8 @@
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
+#include "fs/store/orphans/holder_events.h"
+#include "fs/store/orphans/holders.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
@@ -18,7 +20,8 @@ static int forget_session(struct store *s, struct session *session)
     uint8_t bytes[SESSION_KEY_SIZE];
     record_key_u64(bytes, session->node);
     MDB_val key = record_val(bytes, sizeof bytes), value;
-    int rc = session->is_expired ? 0 : orphan_forget_all(s, session->node);
+    int rc =
+        session->is_expired || holder_table_is_used(s) ? 0 : orphan_forget_all(s, session->node);
     if (rc == 0)
         rc = record_get(s, s->txn, DB_SESSIONS, key, &value);
     if (rc == 0)
@@ -38,6 +41,8 @@ static int rebase(struct store *s, const struct member *alone)
     for (size_t i = 0; rc == 0 && i < SESSIONS_MAX; i++)
         if (s->sessions->sessions[i].node)
             rc = forget_session(s, &s->sessions->sessions[i]);
+    if (rc == 0 && holder_table_is_used(s))
+        rc = holder_on_new_cluster(s);
     if (rc == 0)
         rc = locks_remove_all(s);
     if (rc == 0)

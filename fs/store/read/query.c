@@ -1,6 +1,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -10,6 +11,7 @@
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
 #include "fs/store/inode.h"
+#include "fs/store/orphans/holders.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/orphan.h"
 #include "fs/store/reader.h"
@@ -489,7 +491,10 @@ uint64_t store_read_slot(struct store_reader *r)
 int store_usage(struct store_reader *r, struct store_usage *usage)
 {
     struct meta meta;
+    struct holder_table holders;
     int rc = get_meta(r, &meta);
+    if (rc == 0)
+        rc = holder_table_read(r->s, r->txn, &holders);
     if (rc)
         return rc;
     struct disk_space disk = {0};
@@ -504,6 +509,8 @@ int store_usage(struct store_reader *r, struct store_usage *usage)
         .orphans = meta.orphans,
         .space = meta.space,
         .capacity = meta.capacity,
+        .reclaimable_space = MIN(holders.waiting.space, meta.space),
+        .reclaimable_inodes = holders.waiting.files,
     };
     return 0;
 }

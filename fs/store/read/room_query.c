@@ -27,7 +27,7 @@ int store_room(struct store_reader *r, struct store_room *room)
     uint64_t needed = versions_reserve_in(r->s, r->txn, usage.inodes, totals.saved_chunks);
     *room =
         (struct store_room){.limit = usage.capacity ? usage.capacity + reserve : 0,
-                            .used = usage.space,
+                            .used = store_usage_used(&usage),
                             .snapshot_price = needed > totals.reserve ? needed - totals.reserve : 0,
                             .snapshot_count = totals.count,
                             .deleting_count = totals.deleted};

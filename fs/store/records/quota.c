@@ -19,6 +19,7 @@ enum {
     VERSION = 1,
     VERSION_WITH_OWNER = 2, /* of a quota: struct quota_owner precedes the grants */
     VERSION_WITH_BARS = 3,  /* of a quota: struct quota_bars follows the owner */
+    HAS_WAITING = 0x80,     /* added to the version of a quota: `used` has its last two counters */
     BARS_SIZE_MAX = 1 + 8 * MEMBERS_MAX,
     OWNER_SIZE = 2 + 8 * 2,
     GRANT_SIZE = 8 * (1 + 2 * QUOTA_LIMITS),
@@ -90,15 +91,21 @@ static uint8_t version_of(const struct quota *q)
     return q->owner.generation ? VERSION_WITH_OWNER : VERSION;
 }
 
+static size_t counter_count(bool has_waiting)
+{
+    return has_waiting ? QUOTA_COUNTERS : QUOTA_WAITING_BYTES;
+}
+
 static int decode(MDB_val value, uint64_t id, struct quota *q)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
-    uint8_t version = cursor_u8(&c);
+    const uint8_t first = cursor_u8(&c), version = (uint8_t)(first & ~HAS_WAITING);
     q->id = id;
     q->root = cursor_u64(&c);
     q->parent = cursor_u64(&c);
     read_numbers(&c, q->limit, QUOTA_LIMITS);
-    read_numbers(&c, q->used, QUOTA_COUNTERS);
+    memset(q->used, 0, sizeof q->used);
+    read_numbers(&c, q->used, counter_count(first & HAS_WAITING));
     q->recalled_ns = cursor_u64(&c);
     q->owner = (struct quota_owner){.generation = 0};
     if (version >= VERSION_WITH_OWNER) {
@@ -173,11 +180,12 @@ int quota_put(struct store *s, const struct quota *q)
         return remove_record(s, QUOTA, q->id);
     uint8_t key[KIND_KEY_SIZE], value[VALUE_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
-    write_u8(&w, version_of(q));
+    bool has_waiting = q->used[QUOTA_WAITING_INODES] > 0;
+    write_u8(&w, (uint8_t)(version_of(q) | (has_waiting ? HAS_WAITING : 0)));
     write_u64(&w, q->root);
     write_u64(&w, q->parent);
     write_numbers(&w, q->limit, QUOTA_LIMITS);
-    write_numbers(&w, q->used, QUOTA_COUNTERS);
+    write_numbers(&w, q->used, counter_count(has_waiting));
     write_u64(&w, q->recalled_ns);
     if (version_of(q) >= VERSION_WITH_OWNER) {
         write_u8(&w, q->owner.is_exclusive);

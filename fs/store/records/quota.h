@@ -17,6 +17,9 @@ enum {
     QUOTA_INODES,
     QUOTA_LIMITS,
     QUOTA_UNLINKED = QUOTA_LIMITS, /* the inodes that have no name */
+    /* The part of the first two that only waits for absent hosts (fs/store/orphans/holds.h). */
+    QUOTA_WAITING_BYTES,
+    QUOTA_WAITING_INODES,
     QUOTA_COUNTERS,
 };
 
@@ -79,12 +82,18 @@ static inline bool quota_is_barred(const struct quota *q, uint64_t node)
     return false;
 }
 
+/* The amount that counts toward limit @which. */
+static inline uint64_t quota_usage(const struct quota *q, int which)
+{
+    return q->used[which] - q->used[QUOTA_WAITING_BYTES + which];
+}
+
 /* The unused part of limit @which; UINT64_MAX if there is no such limit. */
 static inline uint64_t quota_room(const struct quota *q, int which)
 {
     if (q->limit[which] == 0)
         return UINT64_MAX;
-    return q->limit[which] > q->used[which] ? q->limit[which] - q->used[which] : 0;
+    return q->limit[which] > quota_usage(q, which) ? q->limit[which] - quota_usage(q, which) : 0;
 }
 
 /* ---- reads, from a read transaction or the batch ---- */
