@@ -105,8 +105,9 @@ void stop_tick(void *node)
     uint64_t since = clock_now_ns() - h->stop_ns;
     if (h->stop_phase == STOP_SENDING &&
         (cover_guard_has_stopped(n->cover_guard) || since > STOP_SEND_NS) &&
-        (writebehind_has_left(h->writebehind) || h->has_left || h->is_copy ||
-         atomic_load(&h->failure) || since > STOP_SEND_NS)) /* nobody hears a host that has left */
+        ((writebehind_has_left(h->writebehind) && !close_reports_are_pending(h)) || h->has_left ||
+         h->is_copy || atomic_load(&h->failure) ||
+         since > STOP_SEND_NS)) /* nobody hears a host that has left */
         finish(n);
     if (h->stop_phase != STOP_DRAINING)
         return;

@@ -7,8 +7,10 @@
 #include "base/debug_assert.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_late.h"
+#include "fs/apply/apply_orphan.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_reserve.h"
+#include "fs/apply/apply_space.h"
 #include "fs/apply/fence_invariants.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/digest.h"
@@ -37,7 +39,9 @@ static int apply_reap(struct apply *a)
     if (a->c->deletions_max < a->s->deletions_left)
         a->s->deletions_left = a->c->deletions_max;
     int rc = orphan_reap(a->s);
-    return rc ? rc : versions_sweep(a->s);
+    if (rc == 0)
+        rc = versions_sweep(a->s);
+    return rc ? rc : orphan_reap_waiting(a->s);
 }
 
 static int apply_set_capacity(struct apply *a)
@@ -80,7 +84,9 @@ static int (*const operations[])(struct apply *a) = {
     [FS_REMOVEXATTR] = apply_removexattr,
     [FS_SET_ACL] = apply_set_acl,
     [FS_FORGET] = apply_forget,
+    [FS_HOLD] = apply_hold,
     [FS_REAP] = apply_reap,
+    [FS_RECLAIM] = apply_reclaim,
     [FS_VERIFY] = apply_verify,
     [FS_INVITE] = apply_membership,
     [FS_REINVITE] = apply_membership,
@@ -170,7 +176,8 @@ static int conclude(int rc, struct fs_outcome *outcome)
 {
     if (rc < 0)
         return rc;
-    bool keeps_from = rc == ERESTART || rc == EDQUOT || rc == FS_NEEDS_SERVICE;
+    bool keeps_from = rc == ERESTART || rc == EDQUOT || rc == FS_NEEDS_SERVICE ||
+                      (rc == ENOSPC && outcome->verdict == FS_SPACE_RECLAIMABLE);
     if (rc > 0)
         *outcome = (struct fs_outcome){.error = rc, .from = keeps_from ? outcome->from : 0};
     return 0;

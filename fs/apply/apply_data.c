@@ -4,6 +4,7 @@
 
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_space.h"
 #include "fs/mark.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk.h"
@@ -33,7 +34,8 @@ static bool fits(uint64_t offset, uint64_t size)
 static bool has_ample_room(const struct apply *a, uint64_t size)
 {
     uint64_t chunks = size / CHUNK_SIZE + 2; /* that it may touch */
-    return space_check(&a->s->meta, chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD)) == 0;
+    return space_fits(a->s->meta.space, a->s->meta.capacity,
+                      chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD));
 }
 
 static bool may_use_reserve(const struct apply *a)
@@ -50,8 +52,8 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
     if (rc == 0 && may_use_reserve(a))
-        return space_check_mapped(&a->s->meta, growth);
-    return rc ? rc : space_check(&a->s->meta, growth);
+        return apply_check_mapped_space(a, growth);
+    return rc ? rc : apply_check_space(a, growth);
 }
 
 static void mark(const struct apply *a, struct inode *inode, enum mark_kind kind)
@@ -125,7 +127,7 @@ static int check_hole_room(struct apply *a, const struct inode *inode, uint64_t 
     const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
     bool may_be_shared = totals->newest != 0 || totals->saved_chunks != 0;
     int rc = may_be_shared ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
-    return rc ? rc : space_check(&a->s->meta, growth + cut);
+    return rc ? rc : apply_check_space(a, growth + cut);
 }
 
 /* The bytes from @offset to @end become zeroes; the caller puts @inode. ENOSPC: so much that is
@@ -238,7 +240,7 @@ static int check_copy_room(struct apply *a, const struct source *from, const str
         total += growth;
         done += clone.size;
     }
-    return space_check(&a->s->meta, total);
+    return apply_check_space(a, total);
 }
 
 /* Returns 1 if the start of @chunk was copied to chunk @index without its bytes, 0, or -errno. */
@@ -370,7 +372,7 @@ static int check_allocation(struct apply *a, const struct inode *inode)
     if (is_hole || wants <= has)
         return 0;
     /* The write buffer does not know the free space, so the change must be synchronous. */
-    int rc = a->s->over ? ERESTART : space_check(&a->s->meta, wants - has);
+    int rc = a->s->over ? ERESTART : apply_check_free_space(a, wants - has);
     return rc ? rc : apply_quota_check_allocation(a, inode, wants - has);
 }
 

@@ -305,8 +305,15 @@ struct store_usage {
     uint64_t disk_total, disk_free; /* of this host's disk; only while there is no capacity */
     uint64_t orphans;
     uint64_t space, capacity; /* in the state: fs/store/space.h */
+    /* The part of `space` and `inodes` that counts as free (fs/apply/apply_space.h). */
+    uint64_t reclaimable_space, reclaimable_inodes;
 };
 int store_usage(struct store_reader *r, struct store_usage *usage);
+/* The space that users see as used. */
+static inline uint64_t store_usage_used(const struct store_usage *usage)
+{
+    return usage->space - usage->reclaimable_space;
+}
 
 /* The orphans that the session of @node may hold: numbers >= @from, ascending, at most @room. How
  * many, or -errno. */
