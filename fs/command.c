@@ -74,6 +74,8 @@ static const struct layout {
     [FS_REMOVEXATTR] = {"removexattr", IS_MADE_AHEAD | HAS_INO | HAS_NAME | NAME_IS_XATTR},
     [FS_FORGET] = {"forget", HAS_INOS | MAY_ASK_SYNC},
     [FS_REAP] = {"reap", HAS_SIZE},
+    [FS_HOLD] = {"hold", HAS_INOS, LEVEL_ABSENT_FILES},
+    [FS_RECLAIM] = {"reclaim", HAS_OFFSET | HAS_SIZE, LEVEL_ABSENT_FILES},
     [FS_SESSION_OPEN] = {"session-open", HAS_NONCE},
     [FS_VERIFY] = {"verify", HAS_NONCE},
     [FS_INVITE] = {"invite", HAS_MEMBER | HAS_FLAGS | HAS_SIZE | HAS_NONCE | HAS_SECRET},

@@ -38,6 +38,11 @@ enum fs_op {
     FS_REMOVEXATTR = 13, /* ino name */
     FS_FORGET = 14, /* inos, FORGET_INOS_MAX at most: this session holds these orphans no more */
     FS_REAP = 15,   /* deletions_max: records of garbage to delete, no more */
+    /* inos: the author has returned, and uses these waiting files (fs/store/orphans/holds.h) */
+    FS_HOLD = 89,
+    /* size offset: if the usage exceeds `size`, reclaims space (fs/apply/apply_space.h) until it is
+     * `offset` below that, as far as one slot can; outcome.offset is the number of freed files */
+    FS_RECLAIM = 90,
     FS_SESSION_OPEN = 16, /* nonce; sequence 0 */
     FS_VERIFY = 17,       /* nonce: every replica takes the digest at this slot */
     /* Membership (consensus/state/membership.h). Their outcome's error is 0; `verdict` tells. */
@@ -141,7 +146,7 @@ enum fs_op {
      * first, or the node is not a member */
     FS_QUOTA_BAR = 76,
     FS_QUOTA_UNBAR = 77, /* ino. Ends the author's bar. ENOENT; EAGAIN: as for FS_FENCE_END */
-    /* inos slot flags(FS_CLOSE_WANTED). The author and the ended sessions have closed those of
+    /* inos slot flags(FS_CLOSE_WANTED). The author and the removed members have closed those of
      * these files that have not changed after that slot */
     FS_CLOSE = 79,
     /* Fences (fs/apply/apply_fence.h). */
@@ -211,6 +216,9 @@ enum fs_set_verdict {
     FS_VALUE_SAME = 1,
     FS_VALUE_CHANGED = 2,
 };
+
+/* Within apply, this verdict marks an ENOSPC whose `from` is part of the outcome. */
+enum { FS_SPACE_RECLAIMABLE = 1 };
 
 enum fs_lock_verdict {
     FS_LOCK_GRANTED = 1,
@@ -357,6 +365,7 @@ struct fs_outcome {
     uint32_t verdict;    /* enum membership_verdict, fs_lock_verdict or fs_set_verdict */
     uint64_t from;       /* membership: the slot from which a change of voters governs; 0: none;
                             ERESTART: the term that is to end first;
+                            ENOSPC: see fs/apply/apply_space.h;
                             EDQUOT: 1 if deleted data may be about to be freed;
                             FS_NEEDS_SERVICE: see FS_FENCED_SERVICE */
 };

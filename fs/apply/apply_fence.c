@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/apply/apply_orphan.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
-#include "fs/store/orphan.h"
 #include "fs/touched.h"
 #include "migrate/old_rules.h"
 
@@ -183,7 +183,7 @@ int apply_fence_end(struct apply *a)
 static int release(struct apply *a, uint64_t node, lock_change_fn *change, uint64_t argument,
                    uint64_t freed_epoch)
 {
-    int rc = orphan_forget_all(a->s, node);
+    int rc = apply_orphans_session_ended(a, node);
     if (rc == 0)
         rc = apply_locks_change(a, node, change, argument);
     apply_emit(a, (struct fs_change){.kind = FS_LOCKS_LOST, .node = node, .nonce = freed_epoch});
@@ -233,7 +233,8 @@ int apply_session_reopened(struct apply *a, uint64_t epoch, bool was_expired, bo
         return release(a, a->author, free_locks, 0, epoch - 1);
     if (!has_fencing(a))
         return 0;
-    return apply_locks_change(a, a->author, is_new_life ? free_locks : set_silent, false);
+    int rc = is_new_life ? apply_orphans_author_restarted(a) : 0;
+    return rc ? rc : apply_locks_change(a, a->author, is_new_life ? free_locks : set_silent, false);
 }
 
 /* ---- members ---- */
@@ -245,6 +246,8 @@ int apply_member_left(struct apply *a, uint64_t node)
     if (!has_fencing(a) || (session && !session->is_expired))
         return 0;
     int rc = stop_mount(a, node);
+    if (rc == 0)
+        rc = apply_orphans_member_left(a, node);
     return rc ? rc : apply_locks_change(a, node, remove_records, 0);
 }
 
@@ -256,7 +259,7 @@ int apply_member_rejoined(struct apply *a, uint64_t former, uint64_t node)
     struct member *old = find_member(a, former);
     if (old)
         old->fences = (struct fences){0};
-    int rc = force_expiry(a, former) ? orphan_forget_all(a->s, former) : 0;
+    int rc = apply_orphans_member_rejoined(a, former, node, force_expiry(a, former));
     if (rc == 0)
         rc = apply_move_writer(a, former, node);
     if (rc == 0)

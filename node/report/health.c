@@ -310,7 +310,8 @@ static void add_no_capacity(const struct host *h, struct health *health)
 static void judge_space(const struct host *h, struct health *health)
 {
     struct store_usage usage = room_usage(h);
-    if (!sizing_is_nearly_full(usage.space, usage.capacity))
+    uint64_t used = store_usage_used(&usage);
+    if (!sizing_is_nearly_full(used, usage.capacity))
         return;
     if (usage.capacity == 1) {
         add_no_capacity(h, health);
@@ -330,9 +331,9 @@ static void judge_space(const struct host *h, struct health *health)
                   STORE_COMMAND("snapshot list"))
             : "delete files, or free space on the voter with the least free disk space; at");
     snprintf(r->text, sizeof r->text, "the filesystem is %s (%.0f %%): %llu of %llu MiB are used%s",
-             usage.space > usage.capacity ? "over capacity" : "running out of space",
-             100 * (double)usage.space / (double)usage.capacity,
-             (unsigned long long)(usage.space / MIB), (unsigned long long)(usage.capacity / MIB),
+             used > usage.capacity ? "over capacity" : "running out of space",
+             100 * (double)used / (double)usage.capacity,
+             (unsigned long long)(used / MIB), (unsigned long long)(usage.capacity / MIB),
              held);
 }
 

@@ -19,6 +19,8 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/orphans/garbage.h"
+#include "fs/store/orphans/waiting_check.h"
 #include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
@@ -296,7 +298,6 @@ static void on_xattr(struct check *k, MDB_val key, MDB_val value)
     seen->xattr_bytes += key.mv_size - 8 + value.mv_size;
 }
 
-/* Kinds as in fs/store/orphan.c: 0 is held, the others are garbage; 1 is data, with its blocks. */
 static void on_orphan(struct check *k, MDB_val key, MDB_val value)
 {
     const uint8_t *kind = key.mv_data;
@@ -308,14 +309,14 @@ static void on_orphan(struct check *k, MDB_val key, MDB_val value)
     k->space += fsck_shared_space(k->s, k->txn, key, value);
     if (kind[0] >= HISTORY_TOTALS)
         return;
-    if (key.mv_size != 9) {
+    if (key.mv_size != (kind[0] == WAITING_ORDER ? ORDER_KEY_SIZE : KIND_KEY_SIZE)) {
         say(k, "an orphan record cannot be decoded");
         return;
     }
-    k->garbage += kind[0] != 0;
-    if (kind[0] == 0 && !find_inode(k, record_key_read_u64(kind + 1)))
+    k->garbage += orphan_kind_is_garbage(kind[0]);
+    if (kind[0] == HELD && !find_inode(k, record_key_read_u64(kind + 1)))
         say(k, "orphan inode %" PRIu64 " does not exist", record_key_read_u64(kind + 1));
-    if (kind[0] == 1 && value.mv_size >= 9) {
+    if (kind[0] == GARBAGE && value.mv_size >= 9) {
         struct cursor c = cursor_of(value.mv_data, value.mv_size);
         (void)cursor_u8(&c);
         struct data *d = data_of(k, record_key_read_u64(kind + 1));
@@ -498,6 +499,8 @@ static void judge_quotas(struct check *k)
 {
     if (k->f->problems == 0 && quota_recount(k->s, k->txn, say_sentence, k))
         say(k, "the quota records cannot be read");
+    if (k->f->problems == 0 && waiting_check(k->s, k->txn))
+        say(k, "the records of the deleted files that are kept for absent hosts are inconsistent");
 }
 
 static void judge_bodies(struct check *k)
