@@ -1,6 +1,7 @@
 /* Maintains the records of fs/store/read/writers.h. */
 #include <errno.h>
 
+#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/read/writers.h"
 
@@ -46,12 +47,14 @@ static int update_audience(const struct apply *a)
     return has_changed ? writers_put(a->s, WRITERS_AUDIENCE, &set) : 0;
 }
 
-/* A host that has just rejoined has no session yet. */
+/* The programs of an absent host may still be writing, so only that host can report their closes.
+ */
 static bool has_closed(const struct apply *a, uint64_t node)
 {
+    const struct membership *m = &a->s->membership;
     const struct session *session = session_find(a->s->sessions, node);
-    return node == a->author || (session && session->is_expired) ||
-           membership_seat(&a->s->membership, node) == MEMBERS_MAX;
+    return node == a->author || membership_seat(m, node) == MEMBERS_MAX ||
+           (m->level < LEVEL_ABSENT_FILES && session && session->is_expired);
 }
 
 /* A file that has changed since the author examined it may be open again. The inode is only read,

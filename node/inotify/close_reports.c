@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "fs/fuse/inotify/file_use.h"
 #include "fs/store/read/writers.h"
 #include "node/writebehind/writebehind.h"
@@ -31,11 +32,12 @@ static bool has_ended(const struct report *p, uint64_t node)
 {
     uint64_t epoch, life;
     return membership_seat(&p->host->membership, node) == MEMBERS_MAX ||
-           (store_session_epoch(p->reader, node, &epoch) == 0 && epoch == 0 &&
+           (p->host->membership.level < LEVEL_ABSENT_FILES &&
+            store_session_epoch(p->reader, node, &epoch) == 0 && epoch == 0 &&
             store_session_life(p->reader, node, &life) == 0 && life != 0);
 }
 
-/* Every host reports for the sessions that have ended. Only the first report has an effect. */
+/* Every host reports for the removed members. Only the first report has an effect. */
 static bool is_responsible(const struct report *p, const struct node_set *writers)
 {
     for (const uint64_t *node = writers->nodes; node < writers->nodes + writers->count; node++)
@@ -115,11 +117,13 @@ static void submit(struct close_reports *r, struct host *h)
     clients_submit(&h->clients, &r->request);
 }
 
-/* A stopping daemon releases its mount, whose files can stay open for the next daemon. */
+/* While a stopping daemon releases its mount, writes can still arrive. Afterwards all files are
+ * closed, and no other host will report that. */
 static bool may_report(const struct host *h)
 {
-    return h->driver && h->stop_phase == STOP_NOT && !h->has_left && !h->is_quarantined &&
-           !host_is_migrating(h) &&
+    bool has_unmounted = h->stop_phase == STOP_SENDING && h->membership.level >= LEVEL_ABSENT_FILES;
+    return h->driver && (h->stop_phase == STOP_NOT || has_unmounted) && !h->has_left &&
+           !h->is_quarantined && !host_is_migrating(h) &&
            membership_seat(&h->membership, h->config.node_id) < MEMBERS_MAX;
 }
 
@@ -162,4 +166,18 @@ void close_reports_tick(struct close_reports *r, struct host *h, bool wants_even
         prepare(r, h, wants_events);
     if (r->has_command)
         submit(r, h);
+}
+
+bool close_reports_are_pending(const struct host *h)
+{
+    struct store_reader *reader;
+    struct node_set writers;
+    if (!may_report(h) || store_look(h->store, &reader) < 0)
+        return false;
+    bool is_writer = false;
+    for (uint64_t ino = WRITERS_AUDIENCE + 1;
+         !is_writer && writers_seek(reader->s, reader->txn, &ino, &writers) == 0; ino++)
+        is_writer = node_set_has(&writers, h->config.node_id);
+    store_look_end(reader);
+    return is_writer;
 }

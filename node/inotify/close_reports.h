@@ -29,5 +29,7 @@ struct close_reports {
 };
 
 void close_reports_tick(struct close_reports *r, struct host *h, bool wants_events);
+/* For a stopping daemon whose mount has ended: returns true if it still has closes to report. */
+bool close_reports_are_pending(const struct host *h);
 
 #endif
