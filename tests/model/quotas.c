@@ -1,7 +1,7 @@
 /* Random histories of three hosts that use write-behind in nested quotas. After every command:
  *
  * - each quota's usage equals a recount, and each inode is in the quotas above its names;
- * - no usage has grown beyond a limit;
+ * - no usage has grown beyond a limit, except by the files of a host that returns;
  * - a command that got EDQUOT exceeds a limit when it is applied without limits.
  *
  * A buffered change may be applied arbitrarily late, and must then succeed. A second replica
@@ -28,6 +28,7 @@
 #include "fs/store/dirent.h"
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/quota_recount.h"
+#include "fs/store/orphans/holds.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
 #include "migrate/old_levels.h"
@@ -72,11 +73,13 @@ static size_t loose_count;
 static struct quota quotas[STEPS];
 static size_t quota_count;
 static uint64_t scanning;
+static uint64_t absent;  /* the host whose session has expired, or 0 */
 static bool is_restless; /* quotas and directories change often; otherwise claims last longer */
 static struct command *history[20 * STEPS];
 static struct {
     uint64_t slots_at_current_level, rises;
     uint64_t buffered_under_limit, refused, recalled, crossed, scanned;
+    uint64_t beside_waiting; /* commands after which a limit did not count some file */
 } reached;
 
 static uint64_t below(uint64_t bound)
@@ -141,7 +144,8 @@ static void walk_tree(MDB_txn *txn)
 static bool has_exceeded(const struct quota *before, const struct quota *now)
 {
     for (int i = 0; i < QUOTA_LIMITS; i++)
-        if (before->limit[i] && now->used[i] > before->limit[i] && now->used[i] > before->used[i])
+        if (before->limit[i] && quota_usage(now, i) > before->limit[i] &&
+            quota_usage(now, i) > quota_usage(before, i))
             return true;
     return false;
 }
@@ -162,6 +166,9 @@ static void check_state(void)
             CHECK(!has_exceeded(&quotas[i], &q), "quota %" PRIu64, q.id);
     for (quota_count = 0, q.id = 0; store_quota_next(f.reader, q.id, &q) == 0;)
         quotas[quota_count++] = q;
+    for (size_t i = 0; i < quota_count; i++)
+        reached.beside_waiting +=
+            quota_has_limit(&quotas[i]) && quotas[i].used[QUOTA_WAITING_INODES];
     CHECK(store_quota_scanning(f.reader, &scanning) == 0, "");
     walk_tree(txn);
     store_read_end(f.reader);
@@ -172,6 +179,7 @@ static void check_refusal(const struct fs_command *c)
 {
     const struct store_fixture saved = f;
     bool is_justified = c->op == FS_FALLOCATE || (c->op == FS_COPY && c->ino == c->from_ino);
+    is_justified |= absent && c->ino && !find_node(c->ino); /* no program could write it */
     store_fixture_begin(&f);
     is_justified |= record_count(f.store, f.store->txn, DB_STALE) > 0; /* the caller retries */
     for (size_t i = 0; i < quota_count; i++) {
@@ -373,6 +381,8 @@ static void release_orphans(void)
 {
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
         uint64_t inos[4];
+        if (node == absent)
+            continue;
         CHECK(store_read_begin(f.reader) == 0, "");
         int64_t count = store_orphans(f.reader, node, 0, inos, ARRAY_COUNT(inos));
         store_read_end(f.reader);
@@ -381,6 +391,37 @@ static void release_orphans(void)
         store_fixture_as(&f, node);
         (void)apply(&(struct fs_command){
             .op = FS_FORGET, .inos = (const uint8_t *)inos, .ino_count = (uint32_t)count});
+    }
+}
+
+static void begin_outage(uint64_t node)
+{
+    yield(node);
+    store_fixture_as(&f, 1 + node % FIXTURE_HOSTS);
+    CHECK(op_expire(&f, node, f.hosts[node].epoch, UINT64_MAX).error == 0, "");
+    absent = node;
+    check_state();
+}
+
+/* The host still uses some of the waiting files. Earlier grants could add to the excess. */
+static void end_outage(void)
+{
+    struct hold h = {};
+    for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++)
+        yield(node);
+    store_fixture_session_after(&f, absent, 1, f.hosts[absent].epoch);
+    absent = 0;
+    for (;;) {
+        CHECK(store_read_begin(f.reader) == 0, "");
+        int rc = hold_seek(f.store, f.reader->txn, WAITING, h.ino + 1, &h);
+        store_read_end(f.reader);
+        if (rc)
+            return;
+        const uint64_t ino = htole64(h.ino);
+        const struct fs_command c = {
+            .op = below(2) ? FS_HOLD : FS_FORGET, .inos = (const uint8_t *)&ino, .ino_count = 1};
+        quota_count = 0; /* the file counts again, even beyond a limit, until it is freed */
+        CHECK(apply(&c).error == 0, "");
     }
 }
 
@@ -418,6 +459,10 @@ static void step(void)
     /* A host that is almost idle keeps its grants until another host needs the room. */
     uint64_t active = is_restless || below(16) == 0 ? FIXTURE_HOSTS : FIXTURE_HOSTS - 1;
     uint64_t node = 1 + below(active), chance = below(100);
+    if (store_level(f.store) >= LEVEL_ABSENT_FILES && below(absent ? 150 : 100) == 0)
+        absent ? end_outage() : begin_outage(is_restless ? node : FIXTURE_HOSTS);
+    if (node == absent)
+        node = 1 + node % FIXTURE_HOSTS;
     store_fixture_as(&f, node);
     if (scanning && below(5) == 0) {
         reached.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
@@ -533,6 +578,8 @@ static void run_history(void)
             raise_level(i == STEPS / 3 ? LEVEL_EIGHTH : level_known());
         step();
     }
+    if (absent)
+        end_outage();
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
         yield(node);
         write_buffer_close(hosts[node].buffer);
@@ -562,6 +609,8 @@ Test(quotas, are_exact_in_random_histories)
     EXPECT_REACHED(recalled, 1);
     EXPECT_REACHED(crossed, 12);
     EXPECT_REACHED(scanned, 40);
+    if (test_level(LEVEL_SIXTH) >= LEVEL_ABSENT_FILES)
+        EXPECT_REACHED(beside_waiting, 100);
     expect_reached("EDQUOT in the light twin", light_twin_count(TWIN_EDQUOT), 100);
     cr_expect(reached_all());
 }

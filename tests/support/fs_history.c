@@ -258,6 +258,8 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_RETURN:
     case FS_SESSION_EXPIRE:
     case FS_SET_CAPACITY:
+    case FS_HOLD:
+    case FS_RECLAIM:
     case FS_LOCK: /* tests/unit/apply/apply_lock.c */
     case FS_UNLOCK:
     case FS_LOCK_LEAVE:

@@ -1,5 +1,5 @@
 """A host's session keeps the deleted files that its programs have open."""
-import contextlib, errno, os, signal, time
+import contextlib, os, signal, time
 
 import outages
 from file_changes import write
@@ -11,8 +11,8 @@ def await_expiry(c, k):
     wait_until(lambda: outages.expiries(c, k), outages.EXPIRY_S, "the session of n%d expires" % k)
 
 
-@test(up=False)
-def an_expired_session_loses_only_the_open_files_without_a_name(c):
+@test(up=False, unfinished=True)
+def an_expired_session_loses_no_open_file(c):
     outages.prepare(c.with_arbiter(), write_behind=False)
     other, k = c.data_hosts()
     with Services() as services:
@@ -25,12 +25,13 @@ def an_expired_session_loses_only_the_open_files_without_a_name(c):
         with outages.cut(c, k):
             await_expiry(c, k)
             os.rename(c.mnt(other, "renamed"), c.mnt(other, "replaced"))
-            wait_until(lambda: c.status(other)["space"]["orphans"] == 0, 10, "the files are freed")
+            write(c.mnt(other, "unused"), b"")
+            os.unlink(c.mnt(other, "unused")) # the hosts release files in order
+            wait_until(lambda: c.status(other)["space"]["orphans"] <= 2, 10, "the unused file is freed")
             reader.begin(os.pread, fds["deleted"], 9, 0)
-        check(reader.errno() == errno.ESTALE, "the waiting read has not failed with ESTALE")
-        check(reader.errno(os.pread, fds["replaced"], 9, 0) == errno.ESTALE, "a later read has not failed with ESTALE")
-        for name in "kept", "renamed":
-            check(reader.call(os.pread, fds[name], 9, 0) == name.encode(), "the %s file has changed" % name)
+        check(reader.result() == b"deleted", "the waiting read has returned other data")
+        for name, fd in fds.items():
+            check(reader.call(os.pread, fd, 9, 0) == name.encode(), "the %s file has changed" % name)
 
 
 @test()

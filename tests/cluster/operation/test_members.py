@@ -299,8 +299,8 @@ def the_leadership_is_handed_over_without_a_stall(c):
     check(stall < 0.5, "a hand-over took %.2f s" % stall)
 
 
-@test(limit=90, alone=False)
-def what_a_dead_host_held_is_released_after_its_session_expires(c):
+@test(limit=90, alone=False, unfinished=True)
+def what_a_dead_host_held_counts_as_free_after_its_session_expires(c):
     victim = c.follower()
     by = next(k for k in c.running() if k != victim)
     holder = subprocess.Popen(["sleep", "1000"], stdin=open(c.mnt(victim, "held"), "w+"))
@@ -313,8 +313,8 @@ def what_a_dead_host_held_is_released_after_its_session_expires(c):
         c.kill(victim)
         wait_until(lambda: c.status(by)["space"]["held_by"] == "n%d" % victim, 5, "it is named")
         said = run(PAXFS, "status", "--state", c.state(by), expect=1).output
-        check("1.0 MiB of deleted files will be freed within 10 s, unless n%d" % victim in said, said)
-        wait_until(lambda: c.status(by)["space"]["orphans"] == 0, 30, "the orphan is released")
+        check("1.0 MiB of deleted files are kept for n%d" % victim in said, said)
+        wait_until(lambda: c.status(by)["space"]["used"] < MIB, 30, "the orphan counts as free")
         took = now() - began
         note("released after %.1f s" % took)
         check(took > 8, "released after %.1f s: the session cannot have expired" % took)
@@ -323,6 +323,7 @@ def what_a_dead_host_held_is_released_after_its_session_expires(c):
         holder.kill()
         holder.wait()
     c.start(victim)
+    wait_until(lambda: c.status(by)["space"]["orphans"] == 0, 30, "the orphan is released")
     with open(c.mnt(victim, "again"), "w") as f: # with a new epoch
         f.write("here")
 

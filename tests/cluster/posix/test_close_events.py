@@ -214,39 +214,56 @@ def closes_take_no_slot_unless_a_host_wants_them_and_never_wait(c):
     wait_until(lambda: not has_reports(), 30, "closes are no longer logged")
 
 
-@test(up=False)
-def a_crashed_host_closes_its_files_when_its_session_ends(c):
+def expire(c, k):
+    before = outages.expiries(c, k)
+    outages.paxfs(c, 1, "config", "set", "lock-timeout", outages.LOCK_TIMEOUT_S)
+    wait_until(lambda: outages.expiries(c, k) > before, outages.EXPIRY_S, "the session of n%d expires" % k)
+    prolong_sessions(c)
+
+
+@test(up=False, unfinished=True)
+def a_crashed_host_closes_its_files_when_it_starts_or_is_removed(c):
     here, there = watched_dir(up(c), "inbox")
     with Watch(here) as watch:
-        for name, end_session in (("rebooted", lambda: c.start(2)),
-                                  ("expired", lambda: outages.paxfs(c, 1, "config", "set", "lock-timeout", 3))):
+        for name, end_mount in ("rebooted", lambda: c.start(2)), ("removed", lambda: c.member(1, "remove", "n2")):
             file = begin(there + "/" + name)
             settle(c)
             c.kill(2)
             errno_of(file.close)
-            check_unfinished(c, watch, name, writer=3)
-            end_session()
+            expire(c, 2)
+            for verb in "fence", "unfence":
+                outages.paxfs(c, 1, verb, "n2")
+                check_unfinished(c, watch, name, writer=3)
+            end_mount()
             check_finished(c, watch, name, writer=3)
-    c.start(2)
 
 
-@test(up=False)
-def a_writer_that_returns_after_its_session_has_ended_closes_again_or_gets_an_error(c):
+@test(up=False, unfinished=True)
+def an_outage_closes_no_file(c):
     here, there = watched_dir(up(c), "inbox")
-    with Watch(here) as watch, begin(there + "/kept") as kept, begin(there + "/taken") as taken:
+    with Watch(here) as watch, begin(there + "/upload") as upload:
         settle(c)
         with outages.cut(c, 2):
-            outages.paxfs(c, 1, "config", "set", "lock-timeout", 3)
-            check_finished(c, watch, "kept", "taken", writer=3)
-            outages.paxfs(c, 1, "config", "set", "lock-timeout", 600)
-            os.unlink(here + "/taken")
-            settle(c, 3)
-        kept.write(b"rest")
-        check_unfinished(c, watch, "kept")
-        kept.close()
-        check_finished(c, watch, "kept")
-        check(read(here + "/kept") == b"halfrest", "the data is incomplete")
-        wait_until(lambda: errno_of(taken.write, b"rest") == errno.ESTALE, 20, "the consumed file is stale")
+            expire(c, 2)
+            check_unfinished(c, watch, "upload", writer=3)
+        upload.write(b"rest")
+        check_unfinished(c, watch, "upload")
+        upload.close()
+        check_finished(c, watch, "upload")
+        check(read(here + "/upload") == b"halfrest", "the data is incomplete")
+
+
+@test(up=False, unfinished=True)
+def a_host_that_is_stopped_closes_its_files(c):
+    here, there = watched_dir(up(c), "inbox")
+    with Watch(here) as watch:
+        file = begin(there + "/open")
+        settle(c)
+        write(there + "/last", b"data")
+        c.stop(2)
+        errno_of(file.close)
+        check_finished(c, watch, "open", "last", writer=3)
+    c.start(2)
 
 
 @test(up=False)

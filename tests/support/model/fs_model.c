@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "fs/mark.h"
 #include "migrate/old_levels.h"
 
@@ -199,6 +200,8 @@ static void lose_name(struct model *m, struct model_node *n)
     if (n->attr.nlink)
         return;
     n->holders = m->open_sessions;
+    for (uint64_t node = 1; node <= MODEL_HOSTS; node++)
+        n->holders |= n->attr.ino < m->absent_since_ino[node] ? UINT64_C(1) << node : 0;
     if (!n->holders)
         node_drop(m, n);
 }
@@ -1035,9 +1038,66 @@ void model_release_orphans(struct model *m, uint64_t node)
 {
     ASSERT(node < 64);
     m->open_sessions &= ~(1ull << node);
+    if (node <= MODEL_HOSTS)
+        m->absent_since_ino[node] = 0;
     for (size_t i = 0; i < m->node_count; i++)
         if (m->nodes[i])
             release(m->nodes[i], node);
+}
+
+void model_leave_orphans(struct model *m, uint64_t node)
+{
+    if (m->level < LEVEL_ABSENT_FILES || m->hosts[node].leaves_ns)
+        model_release_orphans(m, node);
+    m->open_sessions &= ~(UINT64_C(1) << node);
+}
+
+void model_begin_absence(struct model *m, uint64_t node, uint64_t next_ino)
+{
+    m->absent_since_ino[node] = m->hosts[node].leaves_ns ? 0 : next_ino;
+}
+
+static bool is_waiting(const struct model *m, const struct model_node *n)
+{
+    return n && n->attr.nlink == 0 && n->holders && !(n->holders & m->open_sessions);
+}
+
+struct model_waiting model_waiting(const struct model *m)
+{
+    struct model_waiting w = {};
+    for (size_t i = 0; i < m->node_count; i++) {
+        const struct model_node *n = m->nodes[i];
+        if (!is_waiting(m, n))
+            continue;
+        w.files++;
+        w.space_min += 256 + price_of_data(n);
+        w.space_max += price_of_node(n);
+        for (size_t k = 0; k < MODEL_CHUNKS_MAX; k++)
+            w.space_max += n->shared[k] ? price_of_chunk(n->shared[k]->size) : 0;
+    }
+    return w;
+}
+
+uint32_t model_list_orphans(const struct model *m, uint64_t node, uint64_t inos[FORGET_INOS_MAX])
+{
+    static_assert((int)MODEL_NODES_MAX <= FORGET_INOS_MAX, "all of them fit");
+    uint32_t count = 0;
+    for (size_t i = 0; i < m->node_count; i++)
+        if (m->nodes[i] && m->nodes[i]->attr.nlink == 0 && (m->nodes[i]->holders >> node & 1))
+            inos[count++] = htole64(m->nodes[i]->attr.ino);
+    return count;
+}
+
+uint64_t model_reclaim(struct model *m, bool (*exists)(void *context, uint64_t ino), void *context)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->node_count; i++) {
+        if (!is_waiting(m, m->nodes[i]) || exists(context, m->nodes[i]->attr.ino))
+            continue;
+        node_drop(m, m->nodes[i]);
+        count++;
+    }
+    return count;
 }
 
 static int dispatch(struct model *m)
@@ -1095,6 +1155,8 @@ static int dispatch(struct model *m)
     case FS_RETURN:
     case FS_SESSION_EXPIRE:
     case FS_SET_CAPACITY:
+    case FS_HOLD:
+    case FS_RECLAIM:
     case FS_LOCK_LEAVE: /* tests/unit/apply/apply_lock.c */
     case FS_LOCK_CANCEL:
     case FS_LOCK_BREAK:

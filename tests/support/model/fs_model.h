@@ -73,6 +73,18 @@ void model_reconcile(struct model *m, bool (*exists)(void *context, uint64_t ino
 bool model_is_doomed(const struct model *m, uint64_t ino);
 uint64_t model_doomed_count(const struct model *m);
 
+/* Call after the expiry of @node. It holds no file from @next_ino on until it returns. */
+void model_begin_absence(struct model *m, uint64_t node, uint64_t next_ino);
+/* The orphans whose holders are all absent, and the bounds of the space that counts as free. */
+struct model_waiting {
+    uint64_t files, space_min, space_max;
+};
+struct model_waiting model_waiting(const struct model *m);
+/* Lists the orphans that @node holds, in little-endian order. Returns their number. */
+uint32_t model_list_orphans(const struct model *m, uint64_t node, uint64_t inos[FORGET_INOS_MAX]);
+/* Forgets the waiting files that @exists denies. Returns their number. */
+uint64_t model_reclaim(struct model *m, bool (*exists)(void *context, uint64_t ino), void *context);
+
 /* Everything in @m is in the snapshot, and nothing else; with garbage, more blocks may be in use
  * than the model thinks. False: @why says what differs. */
 bool model_compare(const struct model *m, struct store_reader *r, bool has_garbage, char *why,

@@ -12,6 +12,7 @@
 #include "fs/job.h"
 #include "fs/pin_set.h"
 #include "fs/store/claims.h"
+#include "fs/store/orphans/holds.h"
 #include "fs/tree_snapshot.h"
 #include "migrate/old_levels.h"
 
@@ -146,6 +147,47 @@ static void expire_session(struct episodes *e, uint64_t node)
 static uint64_t open_session(struct episodes *e, uint64_t node)
 {
     return STEP(e, node, .op = FS_SESSION_OPEN, .nonce = 1).epoch;
+}
+
+/* Other episodes leave waiting files of hosts that have returned, which prevent an FS_RECLAIM. */
+static void resume_waiting_files(struct episodes *e)
+{
+    struct store_reader *reader = e->log->reference.reader;
+    for (struct hold h = {};;) {
+        ASSERT(store_read_begin(reader) == 0);
+        int rc = hold_seek(store_of(e), reader->txn, WAITING, h.ino + 1, &h);
+        store_read_end(reader);
+        if (rc)
+            return;
+        const uint64_t ino = htole64(h.ino);
+        const struct fs_command c = {.op = FS_HOLD, .inos = (const uint8_t *)&ino, .ino_count = 1};
+        if (h.holders.ids[0] <= DECIDED_FOUNDERS)
+            decided_log_append(e->log, h.holders.ids[0], &c);
+    }
+}
+
+/* Two files wait for node 3. One is reclaimed, and the node resumes the other. */
+static void keep_files_for_absent_host(struct episodes *e)
+{
+    const uint64_t inos[] = {htole64(create_file(e, "resumed")), htole64(create_file(e, "taken"))};
+    resume_waiting_files(e);
+    expire_session(e, 3);
+    STEP(e, 1, .op = FS_UNLINK, .parent = e->dir, NAME("resumed"));
+    STEP(e, 1, .op = FS_UNLINK, .parent = e->dir, NAME("taken"));
+    const struct fs_command forget = {
+        .op = FS_FORGET, .inos = (const uint8_t *)inos, .ino_count = 2};
+    for (size_t i = 0; i < SESSIONS_MAX; i++) {
+        const struct session *session = &store_of(e)->sessions->sessions[i];
+        if (session->node && !session->is_expired)
+            decided_log_append(e->log, session->node, &forget);
+    }
+    while (store_has_garbage(store_of(e))) /* no random command may add more before FS_RECLAIM */
+        decided_log_append(
+            e->log, 1, &(struct fs_command){.op = FS_REAP, .deletions_max = SLOT_DELETIONS_MAX});
+    const struct fs_command reclaim = {.op = FS_RECLAIM, .size = store_of(e)->meta.space - 1};
+    ASSERT(decided_log_append(e->log, 1, &reclaim).offset == 1);
+    open_session(e, 3);
+    STEP(e, 3, .op = FS_HOLD, .inos = (const uint8_t *)inos, .ino_count = 1);
 }
 
 /* An exclusive lock of the whole file. Each host has one owner and one handle. */
@@ -447,6 +489,7 @@ static const struct episode {
     {change_data, LEVEL_FIRST},
     {change_attributes, LEVEL_FIRST},
     {close_written_file, LEVEL_CLOSE_EVENTS},
+    {keep_files_for_absent_host, LEVEL_ABSENT_FILES},
     {contend_for_flock, LEVEL_FIRST},
     {pass_lock_on, LEVEL_FIRST},
     {fence_service_briefly, LEVEL_SEVENTH},

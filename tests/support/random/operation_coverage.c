@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "tests/support/random/reached.h"
 
 static bool stores_nothing(enum fs_op op)
@@ -23,7 +24,7 @@ void operation_coverage_expect(const struct operation_coverage *coverage)
     const char *no_name = fs_op_name((enum fs_op)0); /* 0 is not an operation */
     for (unsigned code = 1; code <= UINT8_MAX; code++) {
         enum fs_op op = (enum fs_op)code;
-        if (strcmp(fs_op_name(op), no_name) == 0)
+        if (strcmp(fs_op_name(op), no_name) == 0 || fs_op_level(op) > level_known())
             continue;
         char name[64];
         snprintf(name, sizeof name, "operation %s", fs_op_name(op));

@@ -1,5 +1,7 @@
 #include <criterion/criterion.h>
 
+#include <stdlib.h>
+
 #include "fs/store/read/writers.h"
 #include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
@@ -91,6 +93,31 @@ Test(apply_close, a_host_keeps_its_files_open_when_it_rejoins)
     report(store_applied(f.store), FS_CLOSE_WANTED);
     cr_expect(is_listed(file, 10));
     cr_expect(is_listed(WRITERS_AUDIENCE, 10));
+    cr_expect_not(is_listed(file, 2));
+}
+
+/* Returns true if the report of node 1 ends the write of node 2, whose session has expired. */
+static bool closes_after_expiry(void)
+{
+    store_fixture_as(&f, 1);
+    op_expire(&f, 2, 1, UINT64_MAX);
+    report(store_applied(f.store), FS_CLOSE_WANTED);
+    return !is_listed(file, 2);
+}
+
+Test(apply_close, an_expiry_is_a_close_only_at_older_levels)
+{
+    cr_expect_eq(closes_after_expiry(), store_level(f.store) < LEVEL_ABSENT_FILES);
+}
+
+Test(apply_close, the_removal_of_an_absent_host_closes_its_files)
+{
+    cr_assert_eq(setenv("PAXFS_UNFINISHED", "1", 1), 0);
+    store_fixture_require(&f, LEVEL_ABSENT_FILES);
+    cr_expect_not(closes_after_expiry());
+    op_remove(&f, 2);
+    for (int i = 0; i < 10000 && is_listed(file, 2); i++) /* until it has left */
+        report(store_applied(f.store), FS_CLOSE_WANTED);
     cr_expect_not(is_listed(file, 2));
 }
 

@@ -287,6 +287,14 @@ static uint64_t begin_with_two(void)
     return f.sequence;
 }
 
+/* The same at the last feature level that keeps no files for an expired session. */
+static uint64_t begin_without_absent_files(void)
+{
+    store_fixture_deinit(&f);
+    store_fixture_init_at(&f, 2, LEVEL_ABSENT_FILES - 1);
+    return f.sequence;
+}
+
 /* Be node @node with its session in @epoch again. */
 static void become(uint64_t node, uint64_t epoch, uint64_t sequence)
 {
@@ -297,7 +305,7 @@ static void become(uint64_t node, uint64_t epoch, uint64_t sequence)
 
 Test(apply_member, a_silent_session_ends_and_lets_go_of_its_files)
 {
-    const uint64_t used = begin_with_two();
+    const uint64_t used = begin_without_absent_files();
     uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0)); /* node 1: used + 1 */
     store_fixture_session(&f, 2, 1);
     made(op_create(&f, ROOT, "b", 0644, 0)); /* node 2: 1 */
@@ -316,7 +324,7 @@ Test(apply_member, a_silent_session_ends_and_lets_go_of_its_files)
 
 Test(apply_member, an_ended_session_holds_nothing_that_is_orphaned_later)
 {
-    const uint64_t used = begin_with_two();
+    const uint64_t used = begin_without_absent_files();
     uint64_t ino = made(op_create(&f, ROOT, "a", 0644, 0));
     store_fixture_session(&f, 2, 1);
     op_expire(&f, 1, 1, used + 1);

@@ -149,6 +149,8 @@ static const struct fs_command samples[] = {
      .has_service = true,
      .service = 0x1234,
      .late = {3, 4, 77}},
+    {.op = FS_HOLD, .inos = (const uint8_t *)"12345678", .ino_count = 1},
+    {.op = FS_RECLAIM, .offset = 3, .size = 4},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -242,6 +244,8 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "0152e80300006400000003000000000000000400000000000000",
     "038a3412030000000000000004000000000000004d00000000000000e8030000640000000c00000000000000"
     "09000000000000000000000000000000000000000400000064617461",
+    "0159e803000064000000010000003132333435363738",
+    "015ae80300006400000003000000000000000400000000000000",
 };
 
 static size_t encode_sample(size_t i)

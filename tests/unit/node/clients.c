@@ -151,6 +151,34 @@ Test(clients, a_change_uses_space_that_was_freed_just_after_its_attempt)
     cr_expect(e.times == 1 && e.error == 0 && e.ino == 42);
 }
 
+static void refuse_with_target(uint64_t target)
+{
+    const struct store_applied full = {.verdict = SESSION_NEW,
+                                       .outcome = {.error = ENOSPC, .from = target}};
+    struct command *command = clients_next(&clients);
+    cr_assert_not_null(command);
+    clients_on_result(&clients, command, 1, 0, &full);
+    command_unref(command);
+}
+
+Test(clients, a_change_waits_for_reclaimed_space_and_asks_for_more_after_losing_it)
+{
+    struct ended e;
+    struct fs_command reclaim;
+    submit(&e); /* not patient, like a snapshot */
+    for (int lost = 0; lost < 2; lost++) {
+        refuse_with_target(MIB);
+        e.request.full_ns = clock_now_ns() + 3600 * NS_PER_S; /* no attempt is due */
+        clients_on_space(&clients, 0, false);
+        cr_assert(clients_on_usage(&clients, MIB + 1, &reclaim));
+        cr_expect(reclaim.size == MIB && (reclaim.offset > 0) == lost);
+        cr_expect(e.times == 0 && !clients_next(&clients));
+        cr_expect_not(clients_on_usage(&clients, MIB, &reclaim));
+    }
+    refuse_with_target(0);
+    cr_expect_eq(e.times, 1);
+}
+
 Test(clients, what_finds_no_space_ends_where_none_is_to_come_and_with_the_node)
 {
     struct ended first, second;
