@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
+#include "fs/store/orphans/holders.h"
 #include "fs/store/records/state.h"
 #include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
@@ -62,6 +63,7 @@ static struct {
     uint64_t slots_at_current_level, full, refused_by_claims, write_behind, member_changes;
     uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings;
     uint64_t shared_chunks, unshared_chunks, marks, file_claims;
+    uint64_t waiting_files, reclaimed_files;
     uint64_t tight_copies; /* their clones fit only as references */
 } reached;
 
@@ -294,7 +296,8 @@ static void command(struct store_fixture *f, struct model *m, struct fs_history 
         return;
     }
     /* What waits to be freed takes space that the model knows nothing of. */
-    bool knows_space = !store_fixture_has_garbage(f) && model_doomed_count(m) == 0;
+    bool knows_space = !store_fixture_has_garbage(f) && model_doomed_count(m) == 0 &&
+                       model_waiting(m).files == 0;
     model_set_capacity(m, knows_space ? capacity : 0);
     uint64_t sequence = ++clients[node].sequence;
     uint64_t low = sequence > 20 ? sequence - prng_below(&h->prng, 20) : 1;
@@ -486,6 +489,53 @@ static void one_capacity(struct store_fixture *f, struct model *m, struct fs_his
     set_capacity(f, 1 + prng_below(&h->prng, NODES), bytes);
 }
 
+static uint64_t reclaim(struct store_fixture *f, uint64_t node, uint64_t bytes)
+{
+    const struct fs_command c = {.op = FS_RECLAIM, .size = f->store->meta.space - bytes};
+    return command_apart(f, node, &c).offset;
+}
+
+/* The other hosts delete and close files, and then need a part of the space that counts as free. */
+static void wait_for_absent(struct store_fixture *f, struct model *m, struct fs_history *h,
+                            uint64_t absent)
+{
+    uint64_t inos[FORGET_INOS_MAX], other = 1 + absent % NODES;
+    struct fs_command forget = {.op = FS_FORGET, .inos = (const uint8_t *)inos};
+    for (uint64_t node = other; node != absent; node = 1 + node % NODES) {
+        forget.ino_count = model_list_orphans(m, node, inos);
+        command(f, m, h, node, forget);
+    }
+    while (store_fixture_has_garbage(f))
+        command(f, m, h, other, (struct fs_command){.op = FS_REAP, .deletions_max = 100});
+    struct holder_table t;
+    const bool was_in_batch = f->in_batch;
+    if (!was_in_batch)
+        store_fixture_begin(f);
+    cr_assert_eq(holder_table_get(f->store, &t), 0);
+    if (!was_in_batch)
+        store_fixture_abort(f);
+    const struct model_waiting w = model_waiting(m);
+    cr_assert(t.waiting.files == w.files && t.waiting.space >= w.space_min &&
+                  t.waiting.space <= w.space_max,
+              "slot %" PRIu64 ": %" PRIu64 " files of %" PRIu64 " bytes wait, not %" PRIu64 " of %" PRIu64 " to %" PRIu64 "\n" REPLAY, slot_count, t.waiting.files, t.waiting.space, w.files, w.space_min, w.space_max, seed);
+    const uint64_t bytes = prng_below(&h->prng, t.waiting.space / 2 + 1);
+    const uint64_t count = reclaim(f, other, bytes);
+    cr_assert(count == model_reclaim(m, exists, f) && (count > 0) == (bytes > 0),
+              "slot %" PRIu64 ": other files were reclaimed\n" REPLAY, slot_count, seed);
+    reached.waiting_files += w.files;
+    reached.reclaimed_files += count;
+}
+
+/* The host uses all files that have waited for it. None may be reclaimed before it has said so. */
+static void resume_orphans(struct store_fixture *f, struct model *m, uint64_t node)
+{
+    uint64_t inos[FORGET_INOS_MAX];
+    struct fs_command hold = {.op = FS_HOLD, .inos = (const uint8_t *)inos};
+    cr_assert_eq(reclaim(f, node, 1), 0, REPLAY, seed);
+    hold.ino_count = model_list_orphans(m, node, inos);
+    command_apart(f, node, &hold);
+}
+
 /* A host takes locks, and its session is ended by another host, which may take them over. Then the
  * host comes back, with or without a restart. */
 static void one_expiry(struct store_fixture *f, struct model *m, struct fs_history *h)
@@ -506,9 +556,16 @@ static void one_expiry(struct store_fixture *f, struct model *m, struct fs_histo
     if (!ends)
         return;
     model_session_expire(m, node);
+    if (level >= LEVEL_ABSENT_FILES)
+        model_begin_absence(m, node, f->store->meta.next_ino);
     for (uint64_t i = prng_below(&h->prng, 6); i > 0; i--)
         (prng_below(&h->prng, 2) ? lock_as : change_as)(f, m, h, other);
+    /* A removed host that returns before the sweep would keep its files for one more session. */
+    if (level >= LEVEL_ABSENT_FILES && (is_host_removed || prng_below(&h->prng, 4)))
+        wait_for_absent(f, m, h, node);
     open_client(f, m, node, prng_below(&h->prng, 3) ? gone->life : 100 + slot_count);
+    if (level >= LEVEL_ABSENT_FILES)
+        resume_orphans(f, m, node);
     for (uint64_t i = prng_below(&h->prng, 8); i > 0; i--)
         change_as(f, m, h, node);
 }
@@ -618,6 +675,8 @@ static void step(struct store_fixture *f, struct model *m, struct fs_history *h)
 
 static bool lacks_rare_situation(void)
 {
+    if (level >= LEVEL_ABSENT_FILES && reached.reclaimed_files < RARE_MIN)
+        return true;
     return level >= LEVEL_FIFTEENTH &&
            (reached.fenced[MODEL_FENCED_FILE] < RARE_MIN || reached.shared_chunks < RARE_MIN ||
             reached.tight_copies < RARE_MIN);
@@ -645,6 +704,10 @@ static void expect_situations(void)
         EXPECT_REACHED(unshared_chunks, 3);
         EXPECT_REACHED(marks, 30);
         EXPECT_REACHED(file_claims, 6);
+    }
+    if (level >= LEVEL_ABSENT_FILES) {
+        EXPECT_REACHED(waiting_files, RARE_MIN);
+        EXPECT_REACHED(reclaimed_files, 2);
     }
     cr_expect(reached_all(), REPLAY, seed);
 }

@@ -80,7 +80,7 @@ void model_session(struct model *m, uint64_t node, uint64_t epoch, bool is_new_l
 void model_session_expire(struct model *m, uint64_t node)
 {
     struct model_host *host = &m->hosts[node];
-    model_release_orphans(m, node);
+    model_leave_orphans(m, node);
     if (m->level >= LEVEL_FOURTH)
         model_end_claims(m, node);
     if (m->level < LEVEL_SEVENTH || host->leaves_ns) {

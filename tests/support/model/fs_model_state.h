@@ -74,6 +74,7 @@ struct model {
     size_t lock_count; /* the later entries of `locks` have never been used */
     struct model_host hosts[MODEL_HOSTS + 1];
     uint64_t open_sessions;
+    uint64_t absent_since_ino[MODEL_HOSTS + 1]; /* see model_begin_absence() */
     uint64_t capacity;
     uint64_t now;
     uint64_t caller;
@@ -88,6 +89,8 @@ struct model_node *model_find_in(const struct model *m, uint64_t dir, const char
                                  size_t size);
 /* The session of @node ends, and no longer holds its orphans. */
 void model_release_orphans(struct model *m, uint64_t node);
+/* The session of @node expires. */
+void model_leave_orphans(struct model *m, uint64_t node);
 
 /* ---- fs_model_claims.c ---- */
 
