@@ -17,7 +17,7 @@
 #include "fs/store/light_digest.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/sessions.h"
 #include "fs/store/versions.h"

@@ -9,7 +9,7 @@
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/sharing/chunk_clone.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"

@@ -6,7 +6,7 @@
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_space.h"
 #include "fs/store/chunk.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/space.h"
 
 enum { DIR_SIZE = 4096 }; /* what ls is used to */

@@ -1,6 +1,6 @@
 #include "fs/apply/apply_orphan.h"
 
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holder_events.h"
 #include "fs/store/orphans/holds.h"
 

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_overtaking.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holds.h"
 #include "migrate/old_rules.h"
 

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holds.h"
 #include "fs/store/space.h"
 #include "fs/store/tree_snapshots.h"

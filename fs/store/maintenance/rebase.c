@@ -7,7 +7,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holder_events.h"
 #include "fs/store/orphans/holders.h"
 #include "fs/store/read/job_record.h"

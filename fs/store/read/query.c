@@ -13,7 +13,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/orphans/holders.h"
 #include "fs/store/records/prefetch.h"
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"

@@ -1,4 +1,4 @@
-/* fs/store/orphan.h: inodes without a name that somebody may still use, and what is left of large
+/* fs/store/orphans/orphan.h: inodes without a name that somebody may still use, and what is left of large
  * ones.
  *
  * An orphan remembers which hosts may hold it (fs/store/orphans/holds.h). When the last of them has

@@ -1,4 +1,4 @@
-#include "fs/store/orphan.h"
+#include "fs/store/orphans/orphan.h"
 
 #include <errno.h>
 
