@@ -226,7 +226,8 @@ static int report_digest(struct apply *a)
     if (rc)
         return rc;
     struct fs_change change = {.kind = FS_DIGEST, .nonce = a->c->nonce};
-    digest_fold(&a->s->meta, change.digest);
+    if (a->s->meta.stubs == 0) /* otherwise only the light digest equals that of other hosts */
+        digest_fold(&a->s->meta, change.digest);
     light_digest_fold(&a->s->meta, change.light_digest);
     apply_emit(a, change);
     return 0;

@@ -268,12 +268,14 @@ static int copy_piece(struct apply *a, const struct source *from, uint64_t offse
     size_t stored;
     prefetch_read(chunk.store, a->s->txn, chunk.data, chunk.index, chunk.index);
     rc = chunk_read_for_copy(a->s, chunk, piece, &stored);
-    if (rc)
+    if (rc < 0)
         return rc;
     if (stored <= start) {
         struct chunk_range left; /* nothing: it lies in two chunks at most */
         return chunk_punch(a->s, to->data, to_offset, to_offset + size, &left, &to->attr.blocks);
     }
+    if (rc > 0)
+        return chunk_write_lost(a->s, to->data, to_offset, size, &to->attr.blocks);
     memset(piece + stored, 0, CHUNK_SIZE - stored);
     return chunk_write(a->s, to->data, to_offset, piece + start, size, &to->attr.blocks);
 }

@@ -5,9 +5,12 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/hash.h"
+#include "base/level.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk_internal.h"
+#include "fs/store/chunk_rewrite.h"
 #include "fs/store/records/chunk_checksum.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
@@ -28,8 +31,10 @@ struct chunk_scratch *chunk_scratch_new(void)
 
 void chunk_scratch_free(struct chunk_scratch *scratch)
 {
-    if (scratch)
-        free(scratch->imported);
+    if (!scratch)
+        return;
+    free(scratch->imported);
+    free(scratch->rewrites);
     free(scratch);
 }
 
@@ -93,10 +98,19 @@ static bool has_stubs(const struct store *s)
     return overlay_base(s, &unused)->is_light;
 }
 
-/* The result of reading the data of the stub @key. A full store must not have any. */
-static int refuse_stub(const struct store *s, MDB_val key)
+/* A read needs the lost chunk @key. */
+static enum chunk_loss want(const struct store *s, MDB_val key)
 {
-    return has_stubs(s) ? -EREMOTE : damage_note(s, DB_CHUNKS, key);
+    return lost_set_want(damage_lost_chunks(s), record_key_read_position(key), clock_now_ns())
+               ? CHUNK_AWAITS_REPAIR
+               : CHUNK_HAS_NO_COPY;
+}
+
+/* The write buffer must not, because its changes are read before any repair could see them. The
+ * change then becomes synchronous. */
+static bool may_store_lost(const struct store *s)
+{
+    return s->membership.level >= LEVEL_LOST_CHUNKS && !s->over;
 }
 
 static MDB_val key_of(const struct stored *stored)
@@ -124,6 +138,24 @@ bool chunk_is_sound(const struct store *s, MDB_val value)
     if (chunk_reference_decode(bytes, value.mv_size, &ref))
         return true;
     return s->is_light ? chunk_is_stub(bytes, value.mv_size) : chunk_has_sound_data(value);
+}
+
+static bool could_be_lost(const struct store *s, MDB_val value)
+{
+    return !s->is_light &&
+           (has_chunk_size(value.mv_size) || chunk_is_stub(value.mv_data, value.mv_size));
+}
+
+bool chunk_is_lost(const struct store *s, MDB_val value)
+{
+    return could_be_lost(s, value) && !chunk_has_sound_data(value);
+}
+
+int chunk_verify(const struct store *s, MDB_val key, MDB_val value)
+{
+    if (chunk_is_sound(s, value))
+        return 0;
+    return could_be_lost(s, value) ? damage_note_data(s, key) : damage_note(s, DB_CHUNKS, key);
 }
 
 static uint64_t blocks_of(size_t size)
@@ -170,15 +202,16 @@ static int find_data(const struct store *s, MDB_txn *txn, const struct stored *s
     int rc = stored->reference.number
                  ? chunk_reference_follow(s, txn, stored->reference, data->key, &data->record)
                  : 0;
-    return rc == 0 && data->record.size == CHUNK_STUB_SIZE ? refuse_stub(s, key_of(data)) : rc;
+    return rc == 0 && data->record.is_stub && has_stubs(s) ? -EREMOTE : rc;
 }
 
-/* The live bytes, if they are those that were written. */
-static int view_of(const struct store *s, MDB_txn *txn, const struct stored *stored,
+/* The live bytes, if they are those that were written. @is_read: a caller may wait for a repair. */
+static int view_of(const struct store *s, MDB_txn *txn, const struct stored *stored, bool is_read,
                    struct chunk_view *view)
 {
     view->size = 0;
     view->count = 0;
+    view->loss = CHUNK_NOT_LOST;
     if (stored->live == 0)
         return 0;
     struct stored data;
@@ -186,20 +219,26 @@ static int view_of(const struct store *s, MDB_txn *txn, const struct stored *sto
     if (rc)
         return rc;
     stored = &data;
-    int count = record_parts(s, txn, &stored->record, DB_CHUNKS, key_of(stored), view->parts);
-    if (count < 0)
+    int count = stored->record.is_stub
+                    ? -EBADMSG
+                    : record_parts(s, txn, &stored->record, DB_CHUNKS, key_of(stored), view->parts);
+    if (count >= 0) {
+        view->count = count;
+        view->size = stored->live;
+        if (chunk_checksum_is(stored->record.bytes, hash_of(view)))
+            return 0;
+    } else if (count != -EBADMSG) {
         return count;
-    view->count = count;
-    view->size = stored->live;
-    return chunk_checksum_is(stored->record.bytes, hash_of(view))
-               ? 0
-               : damage_note(s, DB_CHUNKS, key_of(stored));
+    }
+    view->loss = is_read ? want(s, key_of(stored)) : CHUNK_AWAITS_REPAIR;
+    return is_read ? -EBADMSG : damage_note_data(s, key_of(stored));
 }
 
 int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
                struct chunk_view *view)
 {
     struct stored stored;
+    view->loss = CHUNK_NOT_LOST;
     int rc = chunk_find(s, txn, data, index, &stored);
     if (rc)
         return rc;
@@ -207,7 +246,7 @@ int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
         uint64_t number = record_key_read_u64(stored.key + 8); /* the caller could not know it */
         prefetch_read(s, txn, SAVED_CHUNKS_ID, number, number);
     }
-    return view_of(s, txn, &stored, view);
+    return view_of(s, txn, &stored, true, view);
 }
 
 void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
@@ -229,6 +268,10 @@ int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8
         return chunk_size(source.store, s->txn, source.data, source.index, size);
     struct chunk_view view;
     int rc = chunk_read(source.store, s->txn, source.data, source.index, &view);
+    if (view.loss && may_store_lost(s)) {
+        rc = chunk_size(source.store, s->txn, source.data, source.index, size);
+        return rc ? rc : 1;
+    }
     if (rc)
         return rc;
     *size = view.size;
@@ -236,22 +279,26 @@ int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8
     return 0;
 }
 
-static int load_stored(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to)
+/* As chunk_load(). Sets *@is_lost if an error concerns only the data. */
+static int load(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to,
+                bool *is_lost)
 {
+    MDB_txn *base_txn = txn;
+    struct chunk_cache *cache = overlay_base(s, &base_txn)->cache;
+    if (cache && stored->live > 0 && stored->name.slot < NO_SLOT)
+        return chunk_cache_get(cache, stored->name, stored->live, to) ? 0 : -EREMOTE;
     struct chunk_view view;
-    int rc = view_of(s, txn, stored, &view);
+    int rc = view_of(s, txn, stored, false, &view);
     if (rc == 0)
         chunk_view_copy(&view, view.size, to);
+    *is_lost = view.loss != CHUNK_NOT_LOST;
     return rc;
 }
 
 int chunk_load(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to)
 {
-    MDB_txn *base_txn = txn;
-    struct chunk_cache *cache = overlay_base(s, &base_txn)->cache;
-    if (!cache || stored->live == 0 || stored->name.slot >= NO_SLOT)
-        return load_stored(s, txn, stored, to);
-    return chunk_cache_get(cache, stored->name, stored->live, to) ? 0 : -EREMOTE;
+    bool is_lost;
+    return load(s, txn, stored, to, &is_lost);
 }
 
 int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const uint8_t **bytes,
@@ -275,10 +322,10 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
         if (rc)
             return rc;
     }
-    if (chunk_is_stub(value.mv_data, value.mv_size))
-        return refuse_stub(s, record_val(key, sizeof key));
+    if (chunk_is_stub(value.mv_data, value.mv_size) && has_stubs(s))
+        return -EREMOTE;
     if (!chunk_has_sound_data(value))
-        return damage_note(s, DB_CHUNKS, record_val(key, sizeof key));
+        return want(s, record_val(key, sizeof key)) == CHUNK_HAS_NO_COPY ? -EIO : -EBADMSG;
     *bytes = (const uint8_t *)value.mv_data + CHUNK_HEAD_SIZE;
     *size = value.mv_size - CHUNK_HEAD_SIZE;
     return 0;
@@ -292,19 +339,40 @@ int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
     return rc;
 }
 
-int chunk_hash(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size,
-               uint8_t hash[CHUNK_HASH_SIZE])
+/* @found is empty for a hole. If it is a stub, @hash means nothing. */
+static int find_hash(const struct store *s, MDB_txn *txn, struct chunk_position at,
+                     struct stored *found, uint8_t hash[CHUNK_HASH_SIZE])
 {
     struct stored stored;
-    int rc = chunk_find(s, txn, data, index, &stored);
-    *size = stored.live;
+    int rc = chunk_find(s, txn, at.data, at.index, &stored);
+    *found = (struct stored){};
     memset(hash, 0, CHUNK_HASH_SIZE);
     if (stored.live == 0)
         return rc;
-    struct stored found;
-    rc = find_data(s, txn, &stored, &found);
+    rc = find_data(s, txn, &stored, found);
     if (rc == 0)
-        memcpy(hash, found.record.bytes, CHUNK_HASH_SIZE);
+        memcpy(hash, found->record.bytes, CHUNK_HASH_SIZE);
+    return rc;
+}
+
+int chunk_hash(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size,
+               uint8_t hash[CHUNK_HASH_SIZE])
+{
+    struct stored found;
+    int rc = find_hash(s, txn, (struct chunk_position){data, index}, &found, hash);
+    *size = found.live;
+    return rc == 0 && found.record.is_stub ? damage_note_data(s, key_of(&found)) : rc;
+}
+
+int chunk_identity(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size,
+                   uint8_t hash[CHUNK_HASH_SIZE])
+{
+    static_assert(sizeof(struct term) == CHUNK_HASH_SIZE, "a record's hash can stand in");
+    struct stored found;
+    int rc = find_hash(s, txn, (struct chunk_position){data, index}, &found, hash);
+    *size = found.live;
+    if (rc == 0 && found.record.is_stub)
+        memcpy(hash, &found.record.term, CHUNK_HASH_SIZE);
     return rc;
 }
 
@@ -345,17 +413,23 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
     return rc;
 }
 
-/* The bytes that @e gives the chunk. */
-static int compose(struct store *s, const struct edit *e, const struct stored *stored,
+/* The bytes that @e gives the chunk, or NULL if some are lost. @is_lost: those of @e are. */
+static int compose(struct store *s, const struct edit *e, bool is_lost, const struct stored *stored,
                    const uint8_t **bytes)
 {
-    *bytes = e->bytes;
+    *bytes = is_lost ? chunk_rewrite(s, stored, e, true) : e->bytes;
+    if (is_lost)
+        return 0;
     if (e->bytes && e->count == e->size)
         return 0;
     uint8_t *to = s->scratch->bytes;
     size_t kept = edit_kept_size(e, stored->live);
     if (kept > 0) { /* verified, or what is damaged would get a hash that fits it */
-        int rc = chunk_load(s, s->txn, stored, to);
+        int rc = load(s, s->txn, stored, to, &is_lost);
+        if (is_lost && may_store_lost(s)) {
+            *bytes = chunk_rewrite(s, stored, e, false);
+            return 0;
+        }
         if (s->over && rc == -EREMOTE) {
             s->over->missing_index = stored->name.index;
             s->over->missing_slot = stored->name.slot;
@@ -376,12 +450,10 @@ bool chunk_note_key(struct store *s, const struct stored *stored)
     return is_last;
 }
 
-static int edit_store(struct store *s, const struct edit *e, const struct stored *stored)
+static int edit_store(struct store *s, const struct edit *e, const uint8_t *bytes,
+                      const struct stored *stored)
 {
-    const uint8_t *bytes;
-    int rc = compose(s, e, stored, &bytes);
-    if (rc == 0)
-        rc = versions_before_put(s, DB_CHUNKS, key_of(stored));
+    int rc = versions_before_put(s, DB_CHUNKS, key_of(stored));
     if (rc)
         return rc;
     uint8_t head[CHUNK_HEAD_SIZE];
@@ -410,15 +482,23 @@ static int edit_remove(struct store *s, const struct stored *stored)
     return rc ? rc : record_remove_at(s, DB_CHUNKS, NULL, key_of(stored), &stored->record);
 }
 
+static int edit_data(struct store *s, const struct edit *e, bool is_lost,
+                     const struct stored *stored)
+{
+    const uint8_t *bytes = NULL;
+    int rc = s->is_light ? 0 : compose(s, e, is_lost, stored, &bytes);
+    if (rc)
+        return rc;
+    return bytes ? edit_store(s, e, bytes, stored) : edit_stub(s, e, stored);
+}
+
 /* Where @e leaves no bytes, some were there. */
-static int edit_chunk(struct store *s, const struct edit *e, const struct stored *stored,
-                      uint64_t *blocks)
+static int edit_chunk(struct store *s, const struct edit *e, bool is_lost,
+                      const struct stored *stored, uint64_t *blocks)
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
     cache_writes_on_edit(s->cache_writes, stored->name, stored->live, e);
-    int rc = e->size == 0  ? edit_remove(s, stored)
-             : s->is_light ? edit_stub(s, e, stored)
-                           : edit_store(s, e, stored);
+    int rc = e->size == 0 ? edit_remove(s, stored) : edit_data(s, e, is_lost, stored);
     return rc ? rc : chunk_count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
 }
 
@@ -476,10 +556,9 @@ int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
     return 0;
 }
 
-int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
-                uint64_t *blocks)
+static int write_range(struct store *s, uint64_t data, uint64_t offset, const uint8_t *from,
+                       bool is_lost, uint64_t size, uint64_t *blocks)
 {
-    const uint8_t *from = bytes;
     if (size > 0)
         prefetch_chunks(s, s->txn, data, offset / CHUNK_SIZE, (offset + size - 1) / CHUNK_SIZE);
     while (size > 0) {
@@ -490,7 +569,7 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
         if (rc)
             return rc;
         struct edit e = {size_written(&old, start, count), start, count, from};
-        rc = edit_chunk(s, &e, &old, blocks);
+        rc = edit_chunk(s, &e, is_lost, &old, blocks);
         if (rc)
             return rc;
         offset += count;
@@ -499,6 +578,19 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
             from += count;
     }
     return 0;
+}
+
+int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
+                uint64_t *blocks)
+{
+    return write_range(s, data, offset, bytes, false, size, blocks);
+}
+
+int chunk_write_lost(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
+                     uint64_t *blocks)
+{
+    ASSERT(may_store_lost(s));
+    return write_range(s, data, offset, NULL, true, size, blocks);
 }
 
 /* The part of one chunk that a hole covers. */
@@ -552,7 +644,7 @@ static int punch_edge(struct store *s, uint64_t data, struct hole_edge edge, uin
     if (rc || old.live <= edge.from)
         return rc;
     struct edit e = punched(&old, edge);
-    return edit_chunk(s, &e, &old, blocks);
+    return edit_chunk(s, &e, false, &old, blocks);
 }
 
 int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,

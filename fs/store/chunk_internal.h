@@ -11,6 +11,7 @@ struct chunk_scratch {
     uint8_t key_max[CHUNK_KEY_SIZE]; /* no stored chunk has a greater key */
     uint8_t bytes[CHUNK_SIZE];
     struct chunk_index *imported; /* NULL, or one allocation of backup/format/chunk_import.c */
+    struct rewrites *rewrites;    /* NULL, or one allocation of fs/store/chunk_rewrite.c */
 };
 
 /* A chunk that was looked up. */

@@ -4,7 +4,7 @@
 #include <xxhash.h>
 
 #include "fs/store/chunk.h"
-#include "fs/store/records/damage.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 
@@ -26,7 +26,8 @@ void digest_add(uint64_t sum[2], enum db db, MDB_val key, MDB_val value)
         term_add(sum, record_term(DB_META, key, value));
 }
 
-static int sum_db(const struct store *s, MDB_txn *txn, enum db db, uint64_t sum[2])
+static int sum_db(const struct store *s, MDB_txn *txn, enum db db, uint64_t sum[2],
+                  struct digest_losses *losses)
 {
     struct record_cursor cursor;
     int rc = record_cursor_open(s, txn, db, &cursor);
@@ -34,9 +35,10 @@ static int sum_db(const struct store *s, MDB_txn *txn, enum db db, uint64_t sum[
         return rc;
     MDB_val key, value;
     while ((rc = record_cursor_get(s, &cursor, db, &key, &value, MDB_NEXT)) == 0) {
-        if (db == DB_CHUNKS && !chunk_is_sound(s, value)) {
-            record_cursor_close(&cursor);
-            return damage_note(s, db, key);
+        if (db == DB_CHUNKS && (rc = chunk_verify(s, key, value))) {
+            if (!chunk_is_lost(s, value))
+                break;
+            ++*(value.mv_size == CHUNK_STUB_SIZE ? &losses->stubs : &losses->corrupt);
         }
         digest_add(sum, db, key, value);
     }
@@ -44,13 +46,22 @@ static int sum_db(const struct store *s, MDB_txn *txn, enum db db, uint64_t sum[
     return rc == -ENOENT ? 0 : rc;
 }
 
-int digest_sum(const struct store *s, MDB_txn *txn, uint64_t sum[2])
+int digest_sum_with_losses(const struct store *s, MDB_txn *txn, uint64_t sum[2],
+                           struct digest_losses *losses)
 {
+    *losses = (struct digest_losses){};
     sum[0] = sum[1] = 0;
     for (int db = DB_META + 1; db < DB_COUNT; db++) {
-        int rc = sum_db(s, txn, (enum db)db, sum);
+        int rc = sum_db(s, txn, (enum db)db, sum, losses);
         if (rc)
             return rc;
     }
     return 0;
+}
+
+int digest_sum(const struct store *s, MDB_txn *txn, uint64_t sum[2])
+{
+    struct digest_losses losses;
+    int rc = digest_sum_with_losses(s, txn, sum, &losses);
+    return rc == 0 && losses.stubs + losses.corrupt > 0 ? -EBADMSG : rc;
 }

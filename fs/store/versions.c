@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/debug_assert.h"
 #include "fs/store/records/chunk_stub.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
 
@@ -139,6 +140,8 @@ int versions_copy_chunk(struct store *s, MDB_val key, const struct record *old, 
     DEBUG_ASSERT(!shared_chunk_is_referenced(s, number));
     uint8_t bytes[CHUNK_KEY_SIZE];
     MDB_val saved = past_saved_chunk_key(bytes, number), value;
+    if (!s->over && lost_set_has(damage_lost_chunks(s), record_key_read_position(key)))
+        (void)damage_note_data(s, saved);
     if (old->body.number)
         return record_share(s, saved, NULL, old->bytes, old);
     uint8_t copy[CHUNK_HEAD_SIZE + CHUNK_SIZE];

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/fsck.h"
@@ -13,6 +14,15 @@ bool store_fixture_has_damage(const struct store_fixture *f)
 {
     struct store_damage damage;
     return store_damage(f->store, &damage);
+}
+
+void store_fixture_fail_repairs(const struct store_fixture *f)
+{
+    struct lost_set *lost = damage_lost_chunks(f->store);
+    struct chunk_position chunk;
+    uint64_t later_ns = clock_now_ns() + (3600 * NS_PER_S);
+    while (lost_set_next(lost, later_ns, &chunk))
+        (void)lost_set_give_up(lost, chunk, later_ns);
 }
 
 uint64_t store_fixture_scrub(struct store_fixture *f)

@@ -6,6 +6,8 @@
 
 /* True if the store has noted corruption. */
 bool store_fixture_has_damage(const struct store_fixture *f);
+/* No other host has the chunks that are known to be lost. That holds for the rest of the test. */
+void store_fixture_fail_repairs(const struct store_fixture *f);
 /* Returns the number of corrupt records that one pass finds. */
 uint64_t store_fixture_scrub(struct store_fixture *f);
 /* Returns the number of problems that scrubbing, the audit and fsck find. Reopens the store. */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "fs/store/chunk.h"
-#include "fs/store/records/damage.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/catch_up/diff.h"
 #include "fs/store/catch_up/format.h"
 #include "fs/store/records/sums.h"
@@ -109,8 +109,9 @@ static int write_value(const struct diff_donor *d, enum db db, MDB_val key, stru
     int rc = record_get(from->s, from->txn, range_db_of(db, key), key, &value);
     if (rc)
         return rc == -ENOENT ? -EPROTO : rc;
-    if (db == DB_CHUNKS && !chunk_is_sound(from->s, value))
-        return damage_note(from->s, db, key);
+    if (db == DB_CHUNKS && !chunk_is_stub(value.mv_data, value.mv_size) &&
+        (rc = chunk_verify(from->s, key, value)))
+        return rc;
     write_u32(w, (uint32_t)value.mv_size);
     write_bytes(w, value.mv_data, value.mv_size);
     return 0;

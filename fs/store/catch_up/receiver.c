@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "fs/store/chunk.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/catch_up/diff.h"
 #include "fs/store/catch_up/format.h"
@@ -51,9 +52,8 @@ struct diff {
 
 bool diff_is_possible(struct store *s)
 {
-    struct store_damage damage;
     return old_format_has(store_level(s), PART_LOCAL_TABLES) && store_applied(s) > 0 &&
-           !atomic_load(&s->is_refused) && !store_damage(s, &damage) && !s->is_light;
+           !atomic_load(&s->is_refused) && !store_is_unsound(s) && !s->is_light;
 }
 
 /* ---- questions ---- */
@@ -131,15 +131,26 @@ static int take_state(struct diff *d, struct cursor *c)
     return rc;
 }
 
+/* This host may have the only copy of the chunk that @stub stands for. A full transfer keeps it. */
+static bool has_data_of(const struct diff *d, MDB_val key, MDB_val stub)
+{
+    struct record own;
+    return record_peek(d->base.source.s, d->base.source.txn, DB_CHUNKS, key, &own) == 0 &&
+           own.size > CHUNK_HEAD_SIZE && own.slot == record_slot(DB_CHUNKS, stub.mv_data);
+}
+
 static int take_value(struct diff *d, const struct item *i, struct cursor *c)
 {
     MDB_val key = i->range.after, value = read_value(c);
     enum db db = i->range.db;
+    bool is_stub = !c->failed && db == DB_CHUNKS && d->target.stubs > 0 &&
+                   chunk_is_stub(value.mv_data, value.mv_size);
     /* The record hash does not cover the data of a chunk. */
-    if (c->failed || (db == DB_CHUNKS && !chunk_is_sound(d->s, value)) ||
+    if (c->failed || (db == DB_CHUNKS && !is_stub && !chunk_is_sound(d->s, value)) ||
         range_hash(record_term(range_db_of(db, key), key, value)) != i->hash)
         return -EPROTO;
-    return spool_put(d->spool, db, key, value, i->hash);
+    return is_stub && has_data_of(d, key, value) ? -ENODATA
+                                                 : spool_put(d->spool, db, key, value, i->hash);
 }
 
 static int add_to_sum(void *context, MDB_val key, uint64_t sum)

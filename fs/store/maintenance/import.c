@@ -19,6 +19,7 @@
 #include "fs/store/environment.h"
 #include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/placeholder.h"
+#include "fs/store/maintenance/repair.h"
 #include "fs/store/inode.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/lmdb/format.h"
@@ -43,6 +44,7 @@ struct store_import {
     char dir[PATH_MAX], path[PATH_MAX];
     struct checkpoint checkpoint; /* metas NULL: not finished */
     bool is_copy;                 /* of s itself */
+    bool accepts_corrupt_data;
     bool holds;                   /* the checkpoints of s: store_import_hold() */
     bool is_exchanged;            /* next is what s was */
 };
@@ -265,11 +267,27 @@ static int complete_file(struct store_import *i)
     return rc ? rc : sync_all(i);
 }
 
-static int check_digest(const struct store *next)
+void store_import_accept_corrupt_data(struct store_import *i)
 {
+    i->accepts_corrupt_data = true;
+}
+
+static int check_digest(const struct store_import *i)
+{
+    const struct store *next = i->next;
     uint64_t sum[2];
-    int rc = digest_sum(next, next->pinned, sum);
+    struct digest_losses losses;
+    int rc = digest_sum_with_losses(next, next->pinned, sum, &losses);
+    if (rc == 0 && (losses.stubs != next->meta.stubs || (losses.corrupt && !i->accepts_corrupt_data)))
+        rc = -EBADMSG;
     return rc == 0 && memcmp(sum, next->meta.sum, sizeof sum) != 0 ? -EBADMSG : rc;
+}
+
+/* The store that is replaced may have the only copy of a chunk that the new one lacks. */
+static int rescue_chunks(struct store_import *i)
+{
+    int rescued = store_repair_from(i->next, i->s);
+    return rescued > 0 ? store_import_settle(i) : rescued;
 }
 
 /* A wrong light sum harms no file, so the copy is accepted, and its scan starts again. */
@@ -320,8 +338,10 @@ static int open_received(struct store_import *i, uint64_t node)
     if (rc == 0 && node != 0 && membership_seat(&next->membership, node) == MEMBERS_MAX)
         rc = -ESTALE;
     if (rc == 0)
-        rc = check_digest(next);
-    return rc ? rc : take_checkpoint(i);
+        rc = check_digest(i);
+    if (rc == 0)
+        rc = take_checkpoint(i);
+    return rc ? rc : rescue_chunks(i);
 }
 
 /* @rc: whether it could be opened. */
@@ -421,6 +441,7 @@ static void take_over(struct store *s, struct store_import *i)
         s->is_placeholder = false;
         atomic_store(&s->is_refused, false);
     }
+    lost_set_add_all(damage_lost_chunks(s), damage_lost_chunks(next));
     pthread_rwlock_unlock(&s->swap);
 }
 
@@ -457,12 +478,13 @@ int store_import_install(struct store *s, struct store_import *i,
         import_free(i, true);
         return rc;
     }
-    bool was_placeholder = s->is_placeholder;
+    /* The damaged store stays if it may have chunks that its replacement lacks. */
+    bool is_redundant = s->is_placeholder && lost_set_totals(damage_lost_chunks(i->next)).count == 0;
     take_over(s, i);
     if (after)
         after(context, i->next);
     leave_old(s, i);
-    if (was_placeholder)
+    if (is_redundant)
         (void)placeholder_remove_damaged(s, disk_size(s->state_dir) / ASIDE_PART);
     atomic_store(&s->checkpointing, false);
     return 0;
@@ -473,14 +495,16 @@ int store_import_install(struct store *s, struct store_import *i,
 int store_import_finish_copy(struct store_import *i)
 {
     ASSERT(i->fd >= 0);
-    i->is_copy = true;
+    i->is_copy = i->accepts_corrupt_data = true;
     int rc = complete_file(i);
     if (rc == 0)
         rc = open_file(i);
     if (rc == 0)
-        rc = check_digest(i->next);
+        rc = check_digest(i);
     if (rc == 0)
         rc = take_checkpoint(i);
+    if (rc == 0)
+        rc = rescue_chunks(i);
     i->next->deletions_max = i->s->deletions_max;
     return finish(i, rc);
 }

@@ -1,6 +1,7 @@
 #include "fs/store/maintenance/repair.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -24,14 +25,23 @@ int64_t store_record(struct store_reader *r, const struct damaged *record, void 
         return -ENOENT;
     MDB_val key = record_val(record->key, record->key_size), found;
     int rc = record_get(r->s, r->txn, record->db, key, &found);
-    if (rc == 0 && !is_whole(r->s, record->db, found))
-        rc = damage_note(r->s, record->db, key);
+    if (rc == 0 && record->db == DB_CHUNKS)
+        rc = chunk_verify(r->s, key, found);
     if (rc)
         return rc;
     if (found.mv_size > room)
         return -EFBIG;
     memcpy(value, found.mv_data, found.mv_size);
     return (int64_t)found.mv_size;
+}
+
+/* The slot and the size identify the version of a chunk, as they do in a light member's cache. */
+static int fill_stub(struct store *s, MDB_val key, MDB_val stub, MDB_val value)
+{
+    bool is_same = chunk_has_sound_data(value) &&
+                   record_slot(DB_CHUNKS, value.mv_data) == record_slot(DB_CHUNKS, stub.mv_data) &&
+                   value.mv_size - CHUNK_HEAD_SIZE == chunk_data_size(stub.mv_data, stub.mv_size);
+    return is_same ? record_put(s, DB_CHUNKS, key, value) : -ESTALE;
 }
 
 /* In the open batch. 1: nothing to do. */
@@ -45,6 +55,8 @@ static int mend(struct store *s, const struct damaged *record, MDB_val value)
         return rc;
     if (record->db == DB_META && meta_is_key(key.mv_data, key.mv_size))
         return 0; /* it can differ between hosts, and every commit writes it from memory */
+    if (rc == 0 && chunk_is_stub(found.mv_data, found.mv_size))
+        return fill_stub(s, key, found, value);
     uint8_t stub[CHUNK_STUB_SIZE];
     if (s->is_light && record->db == DB_CHUNKS && chunk_has_sound_data(value))
         value = chunk_stub_encode(value.mv_size - CHUNK_HEAD_SIZE,
@@ -68,4 +80,31 @@ int store_repair(struct store *s, const struct damaged *record, const void *valu
         return rc;
     damage_mend(s, record);
     return 0;
+}
+
+/* Returns 1 if the chunk is repaired, 0 if @other lacks it, or -errno. */
+static int repair_chunk_from(struct store *s, struct store *other, struct chunk_position chunk)
+{
+    uint8_t value[CHUNK_HEAD_SIZE + CHUNK_SIZE];
+    const struct damaged record = damage_of_chunk(chunk);
+    struct store_reader *reader;
+    if (store_look(other, &reader))
+        return 0;
+    int64_t size = store_record(reader, &record, value, sizeof value);
+    store_look_end(reader);
+    int rc = size < 0 ? -ESTALE : store_repair(s, &record, value, (size_t)size);
+    return rc == 0 ? 1 : rc == -ESTALE ? 0 : rc;
+}
+
+int store_repair_from(struct store *s, struct store *other)
+{
+    size_t count;
+    struct chunk_position *chunks = lost_set_list(damage_lost_chunks(s), &count);
+    int repaired = 0;
+    for (size_t i = 0; repaired >= 0 && i < count; i++) {
+        int rc = repair_chunk_from(s, other, chunks[i]);
+        repaired = rc < 0 ? rc : repaired + rc;
+    }
+    free(chunks);
+    return repaired;
 }

@@ -7,7 +7,6 @@
 #include "fs/store/chunk.h"
 #include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/transaction.h"
-#include "fs/store/records/damage.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/local.h"
 #include "fs/store/records/record.h"
@@ -35,8 +34,8 @@ static int check_next(struct store_reader *r, struct record_cursor *cursor, stru
     bool has_moved = key.mv_data != start.mv_data && key.mv_size < sizeof s->key;
     if (rc == -ENOENT || !has_moved)
         return rc == 0 || rc == -EBADMSG ? -EIO : rc; /* what leads to the rest is damaged */
-    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(r->s, value))
-        rc = damage_note(r->s, db, key);
+    if (rc == 0 && db == DB_CHUNKS)
+        rc = chunk_verify(r->s, key, value);
     go_behind(s, key);
     *cost += RECORD_COST + key.mv_size + value.mv_size;
     return rc;

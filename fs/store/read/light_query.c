@@ -165,13 +165,13 @@ static int read_labelled(struct store_reader *r, uint64_t data, uint64_t index,
     struct stored stored;
     struct chunk_view view;
     size_t size;
-    int rc = chunk_find(r->s, r->txn, data, index, &stored);
+    int rc = chunk_read(r->s, r->txn, data, index, &view);
+    if (rc == 0)
+        rc = chunk_find(r->s, r->txn, data, index, &stored);
     if (rc == 0)
         rc = chunk_hash(r->s, r->txn, data, index, &size, label->hash);
-    if (rc == 0)
-        rc = chunk_read(r->s, r->txn, data, index, &view);
-    if (rc)
-        return rc;
+    if (rc) /* each full member may lack a different chunk of the span until its repair */
+        return view.loss == CHUNK_AWAITS_REPAIR ? -EAGAIN : rc;
     label->slot = stored.name.slot;
     label->size = (uint32_t)view.size;
     chunk_view_copy(&view, view.size, to);

@@ -36,8 +36,8 @@ int store_read_cached(struct store_reader *r, uint64_t ino, uint64_t offset, siz
                       struct cached_read *out);
 
 /* On a full member: reads and verifies the chunks of @span. @reply must have room for them. Returns
- * 0, -EAGAIN if @r is older than the span's slot, -ESTALE if the file or snapshot is gone,
- * -EBADMSG, or -errno. */
+ * 0, -EAGAIN if @r is older than the span's slot or a chunk awaits its repair, -ESTALE if the file
+ * or snapshot is gone, -EBADMSG, or -errno. */
 int store_read_span(struct store_reader *r, const struct chunk_span *span,
                     struct chunk_reply *reply);
 

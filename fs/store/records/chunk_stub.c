@@ -11,14 +11,6 @@ MDB_val chunk_stub_encode(size_t data_size, uint64_t slot, uint8_t stub[CHUNK_ST
     return record_val(stub, CHUNK_STUB_SIZE);
 }
 
-bool chunk_is_stub(const uint8_t *value, size_t size)
-{
-    if (size != CHUNK_STUB_SIZE || record_key_read_u64(value) != 0)
-        return false;
-    uint64_t data_size = record_key_read_u64(value + 8);
-    return data_size > 0 && data_size <= CHUNK_SIZE;
-}
-
 size_t chunk_data_size(const uint8_t *value, size_t size)
 {
     if (size > CHUNK_HEAD_SIZE)

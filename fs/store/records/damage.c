@@ -17,13 +17,17 @@ struct damage {
     struct damaged records[DAMAGED_MAX]; /* each once */
     uint32_t record_count;
     bool has_other; /* damage outside of records, or in more than DAMAGED_MAX */
+    struct lost_set *lost;
 };
 
 struct damage *damage_new(void)
 {
     struct damage *d = calloc(1, sizeof *d);
-    if (d)
-        pthread_mutex_init(&d->lock, NULL);
+    if (!d || !(d->lost = lost_set_new())) {
+        free(d);
+        return NULL;
+    }
+    pthread_mutex_init(&d->lock, NULL);
     return d;
 }
 
@@ -32,6 +36,7 @@ void damage_free(struct damage *d)
     if (!d)
         return;
     pthread_mutex_destroy(&d->lock);
+    lost_set_free(d->lost);
     free(d);
 }
 
@@ -154,9 +159,32 @@ int damage_note(const struct store *s, enum db db, MDB_val key)
     return -EBADMSG;
 }
 
+int damage_note_data(const struct store *s, MDB_val key)
+{
+    if (s->is_light || key.mv_size != CHUNK_KEY_SIZE)
+        return damage_note(s, DB_CHUNKS, key);
+    lost_set_add(s->damage->lost, record_key_read_position(key));
+    return -EBADMSG;
+}
+
+struct lost_set *damage_lost_chunks(const struct store *s)
+{
+    return s->damage->lost;
+}
+
+struct damaged damage_of_chunk(struct chunk_position chunk)
+{
+    struct damaged record = {.db = DB_CHUNKS, .key_size = CHUNK_KEY_SIZE};
+    record_key_u64(record.key, chunk.data);
+    record_key_u64(record.key + 8, chunk.index);
+    return record;
+}
+
 void damage_mend(const struct store *s, const struct damaged *record)
 {
     struct damage *d = s->damage;
+    if (record->db == DB_CHUNKS && record->key_size == CHUNK_KEY_SIZE)
+        lost_set_remove(d->lost, record_key_read_position(record_val(record->key, CHUNK_KEY_SIZE)));
     pthread_mutex_lock(&d->lock);
     uint32_t at = find(d, record);
     if (at < d->record_count)
@@ -169,8 +197,12 @@ void damage_mend(const struct store *s, const struct damaged *record)
 bool store_damaged(const struct store *s, struct damaged *record)
 {
     struct damage *d = s->damage;
-    if (atomic_load(&d->count) == 0)
-        return false;
+    if (atomic_load(&d->count) == 0) {
+        const struct lost_totals lost = lost_set_totals(d->lost);
+        if (lost.count > 0)
+            *record = damage_of_chunk(lost.first);
+        return lost.count > 0;
+    }
     pthread_mutex_lock(&d->lock);
     bool is_there = d->record_count > 0 && !d->has_other;
     if (is_there)
@@ -184,17 +216,29 @@ void damage_forget(struct store *s)
     pthread_mutex_lock(&s->damage->lock);
     forget_locked(s->damage);
     pthread_mutex_unlock(&s->damage->lock);
+    lost_set_clear(s->damage->lost);
 }
 
 bool store_damage(const struct store *s, struct store_damage *damage)
 {
     struct damage *d = s->damage;
-    *damage = (struct store_damage){.count = atomic_load(&d->count)};
-    damage->total = atomic_load(&d->total);
+    const struct lost_totals lost = lost_set_totals(d->lost);
+    *damage = (struct store_damage){.count = atomic_load(&d->count) + lost.found};
+    damage->total = atomic_load(&d->total) + lost.found_total;
     if (damage->count == 0)
         return false;
+    if (damage->count == lost.found) {
+        const struct damaged first = damage_of_chunk(lost.first);
+        damage_describe(DB_CHUNKS, record_val(first.key, first.key_size), damage->first);
+        return true;
+    }
     pthread_mutex_lock(&d->lock);
     snprintf(damage->first, sizeof damage->first, "%s", d->first);
     pthread_mutex_unlock(&d->lock);
     return true;
+}
+
+bool store_is_unsound(const struct store *s)
+{
+    return atomic_load(&s->damage->count) > 0;
 }

@@ -24,8 +24,10 @@ size_t meta_encode(const struct meta *m, uint8_t bytes[META_SIZE_MAX])
     for (size_t i = 0; i < NUMBERS; i++)
         write_u64(&w, numbers[i]);
     ASSERT(!w.failed);
-    static const uint8_t zeros[META_SIZE_MAX - META_SIZE];
-    return memcmp(bytes + META_SIZE, zeros, sizeof zeros) == 0 ? META_SIZE : META_SIZE_MAX;
+    if (m->stubs > 0)
+        return META_SIZE_MAX;
+    static const uint8_t zeros[META_SIZE_LOCAL - META_SIZE];
+    return memcmp(bytes + META_SIZE, zeros, sizeof zeros) == 0 ? META_SIZE : META_SIZE_LOCAL;
 }
 
 int meta_decode(const void *bytes, size_t size, struct meta *m)
@@ -35,9 +37,10 @@ int meta_decode(const void *bytes, size_t size, struct meta *m)
     if (version != META_VERSION)
         return version && version < META_VERSION ? -EPROTO : -EBADMSG;
     uint64_t numbers[NUMBERS] = {0};
-    size_t count = size == META_SIZE ? (META_SIZE - 1) / sizeof numbers[0] : NUMBERS;
+    bool is_short = size == META_SIZE || size == META_SIZE_LOCAL;
+    size_t count = is_short ? (size - 1) / sizeof numbers[0] : NUMBERS;
     for (size_t i = 0; i < count; i++)
         numbers[i] = cursor_u64(&c);
     memcpy(m, numbers, sizeof numbers);
-    return cursor_done(&c) && m->is_light <= 1 ? 0 : -EBADMSG;
+    return cursor_done(&c) && m->is_light <= 1 && is_short == (m->stubs == 0) ? 0 : -EBADMSG;
 }

@@ -6,15 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The key of a chunk. */
-struct chunk_position {
-    uint64_t data, index;
-};
-
-static inline bool chunk_position_is_before(struct chunk_position a, struct chunk_position b)
-{
-    return a.data < b.data || (a.data == b.data && a.index < b.index);
-}
+#include "fs/chunk_position.h"
 
 /* See fs/store/light_digest.h. */
 struct light_sum {
@@ -36,6 +28,7 @@ struct meta {
     /* The rest can differ between hosts, and is omitted if it is all zero. */
     uint64_t is_light; /* 1: all chunks are stubs or references */
     struct light_sum light;
+    uint64_t stubs; /* in a full store; omitted if it is zero */
 };
 
 /* The key of the record. */
@@ -45,7 +38,8 @@ bool meta_is_key(const void *key, size_t size);
 /* Format version, then the fields above. META_NUMBERS_SIZE bytes of it are the numbers without
  * sums. */
 enum { META_NUMBERS_SIZE = 1 + 10 * 8, META_SIZE = META_NUMBERS_SIZE + 3 * 8 };
-enum { META_SIZE_MAX = META_SIZE + 5 * 8 }; /* with the local fields */
+enum { META_SIZE_LOCAL = META_SIZE + 5 * 8 }; /* with the local fields, except `stubs` */
+enum { META_SIZE_MAX = META_SIZE_LOCAL + 8 };
 
 /* Returns the size. */
 size_t meta_encode(const struct meta *m, uint8_t bytes[META_SIZE_MAX]);

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/records/map.h"
@@ -80,6 +81,7 @@ static int decode(const struct store *s, enum db db, MDB_val key, MDB_val stored
         return damage_note(s, db, key);
     *r = (struct record){.size = stored.mv_size - CHECK_SIZE, .bytes = stored.mv_data};
     r->slot = record_slot(db, r->bytes);
+    r->is_stub = db == DB_CHUNKS && chunk_is_stub(r->bytes, r->size);
     r->term = record_term(db, key, record_val(r->bytes, r->size));
     if (record_key_read_u64(r->bytes + r->size) == check_of(r->term))
         return 0;
@@ -87,6 +89,12 @@ static int decode(const struct store *s, enum db db, MDB_val key, MDB_val stored
 }
 
 /* ---- bodies ---- */
+
+/* The head is intact, and a page of the body is not. */
+static int note_bad_piece(const struct store *s, enum db db, MDB_val key)
+{
+    return db == DB_CHUNKS ? damage_note_data(s, key) : damage_note(s, db, key);
+}
 
 /* As record_parts(), without a look at the pages. */
 static int find_parts(const struct store *s, MDB_txn *txn, const struct record *r, enum db db,
@@ -110,7 +118,7 @@ int record_parts(const struct store *s, MDB_txn *txn, const struct record *r, en
     const struct store *base = overlay_base(s, &txn);
     for (size_t i = 0; count > 0 && i < body_piece_count(r->body.size); i++)
         if (!map_is_header_sound(base, record_val(parts[i].iov_base, parts[i].iov_len)))
-            return damage_note(s, db, key);
+            return note_bad_piece(s, db, key);
     return count;
 }
 
@@ -142,7 +150,7 @@ static int assemble(const struct store *s, MDB_txn *txn, const struct record *r,
     *value = record_val(bytes, r->size);
     if (map_copy(overlay_base(s, &txn), parts, (size_t)count, bytes + record_prefix_size(db)) ||
         !is_same_term(record_term(db, key, *value), r->term))
-        return damage_note(s, db, key);
+        return note_bad_piece(s, db, key);
     return 0;
 }
 

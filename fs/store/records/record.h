@@ -41,6 +41,7 @@ struct record {
     const uint8_t *bytes; /* a view of the value; with a body, of the prefix and the tail */
     struct body body;
     uint64_t slot; /* that wrote a chunk; 0 for other records */
+    bool is_stub;  /* fs/store/records/chunk_stub.h */
 };
 
 /* A place among the records of a database. */

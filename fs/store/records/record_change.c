@@ -89,16 +89,32 @@ static void account(struct store *s, enum db db, MDB_val key, const struct term 
                 new ? new->half[JOURNAL_HALF] : 0);
 }
 
+static void account_loss(struct store *s, MDB_val key, const struct record *old,
+                         const struct record *new)
+{
+    if (old && old->is_stub)
+        s->meta.stubs--;
+    if (new && new->is_stub) {
+        s->meta.stubs++;
+        lost_set_renew(damage_lost_chunks(s), record_key_read_position(key));
+    } else if (old) {
+        lost_set_remove(damage_lost_chunks(s), record_key_read_position(key));
+    }
+}
+
 /* As account(), for a record that can contain file data. */
 static void account_record(struct store *s, enum db db, MDB_val key, const struct record *old,
                            const struct record *new)
 {
     account(s, db, key, old ? &old->term : NULL, new ? &new->term : NULL);
     struct light_sum *light = &s->meta.light;
-    if (db != DB_CHUNKS || key.mv_size != CHUNK_KEY_SIZE ||
-        !chunk_position_is_before(record_key_read_position(key), light->next))
+    if (db != DB_CHUNKS || key.mv_size != CHUNK_KEY_SIZE)
         return;
-    if (old && new &&is_same_term(old->term, new->term))
+    if (!s->is_light && !s->over)
+        account_loss(s, key, old, new);
+    if (!chunk_position_is_before(record_key_read_position(key), light->next))
+        return;
+    if (old && new && is_same_term(old->term, new->term))
         return; /* in a repair, @old has only its hash */
     if (old)
         term_subtract(light->difference, chunk_stub_difference(key, old));
@@ -193,6 +209,7 @@ int record_store(struct store *s, enum db db, MDB_val key, const struct record *
     key = copy_key(key, key_bytes);
     struct record new = {.size = record_prefix_size(db) + value->rest.mv_size,
                          .slot = record_slot(db, value->prefix)};
+    new.is_stub = db == DB_CHUNKS && chunk_is_stub(value->prefix, new.size);
     ASSERT(db != DB_CHUNKS || !s->is_light || new.size == CHUNK_STUB_SIZE);
     const void *hashed = db == DB_CHUNKS ? value->prefix : value->rest.mv_data;
     new.term = record_term(db, key, record_val(hashed, new.size));
@@ -301,6 +318,8 @@ static int mend_body(struct store *s, enum db db, MDB_val key, struct record *ol
     if (!is_same_term(record_term(db, key, value), old->term))
         return -ESTALE;
     int rc = body_release(s, old->body);
+    if (rc == -EBADMSG && db == DB_CHUNKS) /* more than its data is corrupt */
+        (void)damage_note(s, db, key);
     if (rc)
         return rc == -EBADMSG ? -ESTALE : rc;
     *old = (struct record){.term = old->term};

@@ -366,9 +366,8 @@ void sums_load(struct store *s)
 
 bool sums_are_kept(const struct store *s)
 {
-    struct store_damage damage;
     return !s->over && !s->is_light && old_format_has(s->membership.level, PART_LOCAL_TABLES) &&
-           !atomic_load(&s->is_refused) && (s->journal->is_valid || !store_damage(s, &damage));
+           !atomic_load(&s->is_refused) && (s->journal->is_valid || !store_is_unsound(s));
 }
 
 bool sums_are_behind(const struct store *s)

@@ -115,11 +115,12 @@ static int clone_bytes(struct store *s, const struct chunk_clone *c, uint64_t *b
 {
     uint8_t bytes[CHUNK_SIZE];
     size_t size;
-    int rc = chunk_read_for_copy(s, c->source, bytes, &size);
+    int lost = chunk_read_for_copy(s, c->source, bytes, &size);
+    int rc = lost < 0 ? lost : cut_target(s, c, size, blocks);
     if (rc)
         return rc;
-    rc = cut_target(s, c, size, blocks);
-    return rc ? rc : chunk_write(s, c->data, c->index * CHUNK_SIZE, bytes, size, blocks);
+    return lost ? chunk_write_lost(s, c->data, c->index * CHUNK_SIZE, size, blocks)
+                : chunk_write(s, c->data, c->index * CHUNK_SIZE, bytes, size, blocks);
 }
 
 int chunk_clone(struct store *s, const struct chunk_clone *c, uint64_t *blocks)

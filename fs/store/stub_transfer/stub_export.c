@@ -41,7 +41,7 @@ static int export_chunk(struct stub_export *e, struct record_cursor *cursor)
     int rc = record_cursor_peek(s, cursor, DB_CHUNKS, &key, &chunk, MDB_NEXT);
     if (rc)
         return rc;
-    if (chunk_is_stub(chunk.bytes, chunk.size))
+    if (chunk.is_stub && e->view.meta.stubs == 0)
         return damage_note(s, DB_CHUNKS, key);
     term_add(e->sum, chunk.term);
     term_add(e->meta.sum, chunk_stub_difference(key, &chunk));
@@ -91,6 +91,7 @@ static int export_all(struct stub_export *e)
 {
     e->meta = e->view.meta;
     e->meta.is_light = true;
+    e->meta.stubs = 0;
     e->meta.light = (struct light_sum){.next = {0, 0}};
     int rc = 0;
     for (int db = DB_META + 1; rc == 0 && db < DB_COUNT; db++)

@@ -300,6 +300,8 @@ Test(rule, a_full_member_refuses_an_early_request_a_missing_file_and_corrupt_byt
     apply_until(&lagging, span.slot - 1);
     cr_expect_eq(fetched_span_read(&lagging, span).error, -EAGAIN);
     store_fixture_flip(&newest, noise + 10000, 16, 0);
+    cr_expect_eq(fetched_span_read(&newest, span).error, -EAGAIN, "it awaits its repair");
+    store_fixture_fail_repairs(&newest);
     cr_expect_eq(fetched_span_read(&newest, span).error, -EBADMSG);
     span.snapshot = 1;
     cr_expect_eq(fetched_span_read(&newest, span).error, -ESTALE);

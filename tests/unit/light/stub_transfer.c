@@ -405,12 +405,13 @@ Test(donor, reports_a_lost_record)
     expect_corrupt_donor("missing");
 }
 
-Test(donor, reports_a_stub_in_its_store)
+Test(donor, reports_a_stub_that_it_has_not_counted)
 {
     uint8_t bytes[CHUNK_STUB_SIZE];
     const MDB_val stub = chunk_stub_encode(SMALL_SIZE, donor.slot, bytes);
     store_fixture_begin(&donor);
     cr_assert_eq(record_put(donor.store, DB_CHUNKS, first_chunk_key(small_file), stub), 0);
+    donor.store->meta.stubs = 0;
     store_fixture_commit(&donor);
     expect_corrupt_donor("file data");
 }

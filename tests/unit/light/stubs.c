@@ -458,7 +458,7 @@ Test(repair, of_meta_keeps_the_local_fields)
     store_fixture_scan(&full, 3);
     store_fixture_scan(&second, 5);
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
-        uint8_t before[META_SIZE_MAX];
+        uint8_t before[META_SIZE_LOCAL];
         cr_assert_eq(load(both[i], meta), sizeof before);
         memcpy(before, value, sizeof before);
         store_fixture_flip(both[i], before, sizeof before, META_SIZE);
@@ -511,6 +511,7 @@ static void expect_read_error(struct store_fixture *f, uint64_t ino, int error)
     cr_assert_eq(store_read_begin(f->reader), 0);
     cr_expect_eq(read_start(f->reader, ino), error);
     store_read_end(f->reader);
+    store_fixture_fail_repairs(f);
     cr_expect_eq(fetched_span_read(f, (struct chunk_span){.ino = ino, .count = 1}).error, error);
 }
 

@@ -825,7 +825,7 @@ static uint32_t damage_counter_in_meta(struct letter *l)
 {
     const struct peer_snapshot_data *data = &l->message.snapshot_data;
     if (l->from == 1 && data->is_last)
-        ((uint8_t *)(l + 1))[data->size - META_SIZE_MAX + META_NUMBERS_SIZE - 1] ^= 1;
+        ((uint8_t *)(l + 1))[data->size - META_SIZE_LOCAL + META_NUMBERS_SIZE - 1] ^= 1;
     return 1;
 }
 
