@@ -75,7 +75,7 @@ struct check {
     struct pages_found found;
     uint64_t page_size;
     uint64_t sum[2];
-    uint64_t orphans, garbage, blocks, names, cookies, space;
+    uint64_t orphans, garbage, blocks, names, cookies, space, stubs;
     struct lock_table locks; /* room for one */
     struct locks_totals locked;
     struct claims claims;
@@ -268,6 +268,7 @@ static void on_chunk(struct check *k, MDB_val key, MDB_val value)
         say(k, "a record of file data cannot be decoded");
         return;
     }
+    k->stubs += !k->s->is_light && chunk_is_stub(value.mv_data, value.mv_size);
     if (record_key_read_u64(key.mv_data) == SAVED_CHUNKS_ID) {
         if (!chunk_is_sound(k->s, value))
             say_snapshot_corrupt(k, DB_CHUNKS, key);
@@ -555,6 +556,7 @@ static void judge(struct check *k)
     judge_number(k, "inodes", k->f->inodes, k->meta.inodes);
     judge_number(k, "bytes", k->blocks * 512, k->meta.bytes);
     judge_number(k, "space", k->space, k->meta.space);
+    judge_number(k, "chunks without data", k->stubs, k->meta.stubs);
     judge_number(k, "orphans", k->orphans, k->meta.orphans);
     judge_number(k, "garbage records", k->garbage, k->meta.garbage);
     judge_number(k, "names in listings", k->cookies, k->names);

@@ -253,7 +253,7 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
         struct iovec pieces[CHUNK_PARTS_MAX + 1];
         rc = chunk_read(r->s, r->txn, inode.data, at / CHUNK_SIZE, &view);
         if (rc)
-            return rc;
+            return view.loss == CHUNK_HAS_NO_COPY ? -EIO : rc;
         int added = chunk_pieces(&view, start, end, pieces);
         if (added > room - *count)
             break;
