@@ -65,6 +65,7 @@ static void finish(struct node *n)
     compactions_stop(&n->compactions);
     disk_test_close(&n->disk_test);
     page_check_stop(&n->page_check);
+    lost_search_stop(&n->repair.search);
     scrubber_stop(h->scrubber);
     h->scrubber = NULL;
     snapshots_stop(&n->snapshots); /* completes an install that has begun */

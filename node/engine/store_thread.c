@@ -15,7 +15,10 @@
 #include "fs/command.h"
 #include "fs/store/maintenance/free_pages.h"
 #include "fs/store/maintenance/repair.h"
+#include "fs/store/records/record.h"
 #include "fs/stripped.h"
+
+#define REPAIR_SLOT_NS NS_PER_S /* the longest wait of a chunk for the slot that wrote it */
 
 enum {
     BATCH_MAX = 256,           /* slots in one transaction */
@@ -54,6 +57,8 @@ struct store_thread {
 
     struct damaged damaged; /* the loop's, until it sets the value */
     size_t value_size;
+    uint64_t value_slot, value_deadline_ns;
+    _Atomic uint64_t held_until_ns;
     _Atomic(uint8_t *) value; /* for it; NULL: nothing is to be repaired */
 
     /* the batch; store thread alone */
@@ -307,11 +312,26 @@ static void pause_if_asked(struct store_thread *s)
     atomic_store(&s->has_garbage, store_has_garbage(s->store));
 }
 
+static void wait_while_held(struct store_thread *s)
+{
+    const struct timespec pause = {.tv_nsec = NS_PER_MS / 10};
+    for (uint64_t until_ns; (until_ns = atomic_load(&s->held_until_ns)) && clock_now_ns() < until_ns;)
+        nanosleep(&pause, NULL);
+}
+
+/* The slot that a repair waits for, or 0. */
+static uint64_t awaited_slot(struct store_thread *s)
+{
+    bool waits = atomic_load(&s->value) && s->value_slot > store_applied(s->store) &&
+                 clock_now_ns() < s->value_deadline_ns;
+    return waits ? s->value_slot : 0;
+}
+
 /* Between two batches. 0 or -errno: the disk failed. */
 static int repair_if_asked(struct store_thread *s)
 {
     uint8_t *value = atomic_load(&s->value);
-    if (!value)
+    if (!value || awaited_slot(s))
         return 0;
     int rc = store_repair(s->store, &s->damaged, value, s->value_size);
     s->bytes_since += rc == 0 ? s->value_size : 0; /* so that a checkpoint has it */
@@ -350,6 +370,7 @@ static struct queue_item *next_batch(struct store_thread *s, struct queue_item *
 {
     size_t bytes = 0, changes = 0;
     uint64_t held = store_applied(s->store); /* an installed snapshot may have more than we gave */
+    uint64_t awaited = awaited_slot(s);
     *count = 0;
     while (list && *count < BATCH_MAX && bytes < BATCH_BYTES_MAX && changes < BATCH_CHANGES_MAX) {
         struct decided *d = container_of(list, struct decided, item);
@@ -362,6 +383,8 @@ static struct queue_item *next_batch(struct store_thread *s, struct queue_item *
         bytes += d->command->size;
         changes += fs_command_changes(d->command->bytes, d->command->size);
         s->batch[(*count)++] = d;
+        if (d->slot == awaited)
+            break;
     }
     return list;
 }
@@ -408,6 +431,7 @@ static void *store_thread_main(void *argument)
         while (list) {
             size_t count;
             pause_if_asked(s);
+            wait_while_held(s);
             list = next_batch(s, list, &count);
             int rc = repair_if_asked(s);
             size_t taken = count;
@@ -429,6 +453,8 @@ static void *store_thread_main(void *argument)
                 atomic_store(&s->announced, store_applied(s->store));
                 rc = update_sums_if_ticked(s);
             }
+            if (rc == 0)
+                rc = repair_if_asked(s);
             if (rc == 0)
                 rc = checkpoint_if_due(s);
             free_batch(s, count);
@@ -587,8 +613,16 @@ void store_thread_repair(struct store_thread *s, const struct damaged *record, u
     ASSERT(atomic_load(&s->value) == NULL);
     s->damaged = *record;
     s->value_size = size;
+    s->value_slot = size >= CHUNK_HEAD_SIZE ? record_slot(record->db, value) : 0;
+    s->value_deadline_ns = clock_now_ns() + REPAIR_SLOT_NS;
     atomic_store(&s->value, value);
+    store_thread_hold(s, 0);
     store_thread_tick(s);
+}
+
+void store_thread_hold(struct store_thread *s, uint64_t until_ns)
+{
+    atomic_store(&s->held_until_ns, until_ns);
 }
 
 void store_thread_view(struct store_thread *s, struct store_thread_view *view)

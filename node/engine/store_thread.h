@@ -85,6 +85,8 @@ void store_thread_commit(struct store_thread *s, uint64_t through);
 void store_thread_await(struct store_thread *s, uint64_t slot);
 /* Look whether a checkpoint is due though nothing is decided. Loop thread, now and then. */
 void store_thread_tick(struct store_thread *s);
+/* Applies no slot before @until_ns, or before the next store_thread_repair(). 0 ends the wait. */
+void store_thread_hold(struct store_thread *s, uint64_t until_ns);
 /* Loop thread: be quiet after the batch at hand and the checkpoint under way, then say so
  * (on_paused); nothing of the store is then changed here until store_thread_resume(). What is
  * decided meanwhile waits. */
@@ -93,7 +95,8 @@ void store_thread_pause(struct store_thread *s);
  * result or a change. */
 void store_thread_resume(struct store_thread *s);
 /* Loop thread: write @value, whose memory is taken, in the place of the damaged @record
- * (fs/store/maintenance/repair.h) between two batches. One at a time, until on_repaired(). */
+ * (fs/store/maintenance/repair.h) between two batches. One at a time, until on_repaired().
+ * A chunk of a later slot than the store's waits until exactly that slot is applied. */
 void store_thread_repair(struct store_thread *s, const struct damaged *record, uint8_t *value,
                          size_t size);
 struct store_thread_view {

@@ -250,8 +250,9 @@ void host_send_status(struct host *h)
 {
     bool has_no_files = h->is_quarantined || h->config.is_arbiter;
     uint64_t applied = has_no_files ? 0 : store_applied(h->store);
-    struct store_damage damage;
-    bool is_damaged = store_damage(h->store, &damage) || atomic_load(&h->failure);
+    /* A chunk that no host could supply is no reason to keep another host's store. */
+    bool is_damaged = store_is_unsound(h->store) || atomic_load(&h->failure) ||
+                      lost_set_totals(damage_lost_chunks(h->store)).untried > 0;
     struct peer_message m = {.kind = PEER_STATUS,
                              .status = {.applied = applied,
                                         .checkpointed = reported_checkpoint(h),

@@ -63,18 +63,27 @@ static void pack_light_digest(struct buffer *b, const struct digests *d, uint32_
         pack_key_text(b, "light_digest", NULL);
 }
 
+/* A store with stubs has no digest that it could share with others, so all use their light ones. */
+static bool has_stubs(const struct digests *d)
+{
+    EACH_DATA_SEAT (d->host, i)
+        if (has_answered(d, i) && !is_known(d->verification.digests[i]))
+            return true;
+    return false;
+}
+
 enum comparison { NOT_COMPARED, EQUAL, DIFFERENT };
 
 /* Compares the answer of @seat with those of the full members. */
 static enum comparison compare_answer(const struct digests *d, uint32_t seat)
 {
     const struct verification *v = &d->verification;
-    bool is_light = d->host->membership.members[seat].is_light;
+    bool is_light = d->host->membership.members[seat].is_light || has_stubs(d);
     const uint64_t(*digests)[2] = is_light ? v->light_digests : v->digests;
     enum comparison result = NOT_COMPARED;
     EACH_DATA_SEAT (d->host, i)
         if (result != DIFFERENT && has_answered(d, seat) && has_answered(d, i) &&
-            is_known(digests[i]))
+            is_known(digests[i]) && is_known(digests[seat]))
             result = is_same(digests[i], digests[seat]) ? EQUAL : DIFFERENT;
     return result;
 }
@@ -116,8 +125,9 @@ static void end_verification(struct digests *d)
     EACH_DATA_SEAT (h, i) {
         pack_map(&b, 3);
         pack_key_text(&b, "name", h->membership.members[i].name);
-        if (has_answered(d, i))
-            pack_key_digest(&b, "digest", v->digests[i]);
+        const uint64_t *digest = has_stubs(d) ? v->light_digests[i] : v->digests[i];
+        if (has_answered(d, i) && is_known(digest))
+            pack_key_digest(&b, "digest", digest);
         else
             pack_key_text(&b, "digest", NULL);
         pack_light_digest(&b, d, i);
@@ -174,20 +184,28 @@ void digests_on_verify(void *digests, struct admin_request *r, const msgpack_obj
     ask(d, v->nonce);
 }
 
-/* The digest in @s that corresponds to this host's. A light store's digest is its light digest. */
-static const uint64_t *comparable(const struct host *h, const struct peer_status *s)
+/* A light store's digest is its light digest, and a full store with stubs has only that one. */
+static const uint64_t *digest_in(const struct peer_status *s, bool is_light)
 {
-    return h->config.is_light ? s->light_digest : s->digest;
+    return is_light ? s->light_digest : s->digest;
+}
+
+static bool must_compare_light(const struct host *h, const struct digest_point *own, uint32_t seat,
+                               const struct peer_status *s)
+{
+    return h->config.is_light || h->membership.members[seat].is_light || !is_known(own->digest) ||
+           !is_known(s->digest);
 }
 
 /* How many other voters told @digest for @slot. */
-static uint32_t count_equal(const struct host *h, uint64_t slot, const uint64_t digest[2])
+static uint32_t count_equal(const struct host *h, uint64_t slot, const uint64_t digest[2],
+                            bool is_light)
 {
     uint32_t count = 0, voters = roster_voters(h);
     EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
         bool is_of_slot = i != h->self && h->peers[i].told_ns && s->digest_slot == slot;
-        count += is_of_slot && (voters >> i & 1) && is_same(digest, comparable(h, s));
+        count += is_of_slot && (voters >> i & 1) && is_same(digest, digest_in(s, is_light));
     }
     return count;
 }
@@ -200,9 +218,12 @@ static void judge_own(struct digests *d, const struct digest_point *own)
     uint32_t majority = (uint32_t)__builtin_popcount(roster_voters(h)) / 2 + 1;
     EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
+        bool is_light = must_compare_light(h, own, i, s);
+        const uint64_t *mine = is_light ? own->light_digest : own->digest;
+        const uint64_t *other = digest_in(s, is_light);
         bool differs = i != h->self && h->peers[i].told_ns && s->digest_slot == own->slot &&
-                       is_known(comparable(h, s)) && !is_same(own->digest, comparable(h, s));
-        if (!differs || count_equal(h, own->slot, comparable(h, s)) < majority)
+                       is_known(mine) && is_known(other) && !is_same(mine, other);
+        if (!differs || count_equal(h, own->slot, other, is_light) < majority)
             continue;
         char reason[QUARANTINE_REASON_SIZE];
         snprintf(reason, sizeof reason, "diverged: a majority had a different digest at slot %llu",
@@ -216,10 +237,10 @@ static void judge_own(struct digests *d, const struct digest_point *own)
 static void compare(struct digests *d, uint32_t seat, const struct peer_status *s)
 {
     struct host *h = d->host;
-    bool is_light = h->membership.members[seat].is_light;
     for (uint32_t i = 0; i < DIGESTS_KEPT; i++) {
         const struct digest_point *p = &d->points[i];
-        const uint64_t *own = is_light ? p->light_digest : p->digest, *other = comparable(h, s);
+        bool is_light = must_compare_light(h, p, seat, s);
+        const uint64_t *own = is_light ? p->light_digest : p->digest, *other = digest_in(s, is_light);
         if (p->slot == 0 || p->slot != s->digest_slot || !is_known(own) || !is_known(other))
             continue;
         if (is_same(own, other)) {

@@ -94,11 +94,10 @@ static void join(struct page_check *p)
 void page_check_tick(struct page_check *p)
 {
     const struct host *h = p->host;
-    struct store_damage damage;
     if (!h->takeover)
         return;
     bool is_trusted = h->stop_phase == STOP_NOT && !h->is_quarantined &&
-                      !atomic_load(&h->failure) && !store_damage(h->store, &damage);
+                      !atomic_load(&h->failure) && !store_is_unsound(h->store);
     watch_crashes(&h->takeover->hints);
     atomic_store(&h->takeover->hints.is_store_checked, is_trusted);
 

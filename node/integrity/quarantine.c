@@ -24,6 +24,8 @@ enum { NOTE_SIZE_MAX = 512 + 2 * MEMBERSHIP_ENCODED_MAX };
 
 #define MEND_NS (5 * NS_PER_S) /* so long members that are back are asked again and again */
 
+#define STATUS_NS (3 * UP_NS / 4) /* until each member has reported damage that it found meanwhile */
+
 static const char note_name[] = "quarantine";
 
 /* ---- the file ---- */
@@ -157,13 +159,13 @@ int quarantine_open_store(struct quarantine *q, const struct wal_recovered *log)
     return rc < 0 || h->keeps_damaged ? rc : placeholder_replace(h->store);
 }
 
-/* Beside an arbiter, this host may have the only current copy. A status is too old to show this
+/* A damaged member may need this host's copy. Beside an arbiter, this host may have the only current copy. A status is too old to show this
  * host's slot under load, but a voter that is not outdated can get every later slot elsewhere. */
 static bool can_replace_this_copy(const struct host *h, uint32_t seat)
 {
     const struct peer *p = &h->peers[seat];
     if (!roster_arbiters(h))
-        return true;
+        return !p->status.is_damaged;
     if (clock_now_ns() - p->told_ns > UP_NS)
         return false; /* a relayed member sends neither a status nor a state */
     bool follows = ((roster_voters(h) & ~roster_outdated(h)) >> seat & 1) && h->driver &&
@@ -185,7 +187,7 @@ bool quarantine_awaits_status(struct quarantine *q)
 {
     if (q->damaged_ns == 0)
         q->damaged_ns = clock_now_ns();
-    return roster_arbiters(q->host) && clock_now_ns() - q->damaged_ns < 2 * UP_NS;
+    return clock_now_ns() - q->damaged_ns < (roster_arbiters(q->host) ? 2 * UP_NS : STATUS_NS);
 }
 
 bool quarantine_begin(struct quarantine *q, const char *reason)
@@ -265,14 +267,15 @@ void quarantine_tick(void *quarantine)
             q, "the store is outdated, and the disk cannot hold both it and a new copy");
         return;
     }
-    if (!store_damage(h->store, &damage)) {
+    if (store_damage(h->store, &damage) && q->damage_logged == 0) {
+        log_event(LOG_ERROR, "event=damaged what=\"%s\"", damage.first);
+        q->damage_logged = damage.count;
+    }
+    if (!store_is_unsound(h->store)) {
         q->damaged_ns = 0;
         forget_fault(q);
         return;
     }
-    if (damage.count != q->damage_logged && q->damage_logged == 0)
-        log_event(LOG_ERROR, "event=damaged what=\"%s\"", damage.first);
-    q->damage_logged = damage.count;
     if (quarantine_awaits_status(q) || repair_is_hopeful(q->repair))
         return;
     if (!can_be_spared(h)) {

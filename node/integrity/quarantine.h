@@ -46,8 +46,8 @@ void quarantine_give_up_damaged(struct quarantine *q);
 /* Quarantines this host if its store is damaged, once the others can do without it. Twice a second;
  * @quarantine: a struct quarantine. */
 void quarantine_tick(void *quarantine);
-/* Call this when the store is corrupt. Beside an arbiter, it returns true for the first seconds: if
- * both copies are corrupt, each host must learn that before it gives up its own. */
+/* Call this when the store is corrupt. It returns true for the first seconds: if
+ * all copies are corrupt, each host must learn that before it gives up its own. */
 bool quarantine_awaits_status(struct quarantine *q);
 /* Stops the daemon, to start again in quarantine. False: not now, since no other member is up that
  * has a state to send. */

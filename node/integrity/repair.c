@@ -17,6 +17,7 @@ void repair_init(struct repair *r, struct host *h)
 {
     *r = (struct repair){.host = h, .phase = REPAIR_NONE};
     atomic_init(&r->result, NO_RESULT);
+    chunk_repair_init(&r->chunks, h);
     queue_init(&r->served, SIZE_MAX, SIZE_MAX); /* holds at most REPAIR_SERVED_MAX */
 }
 
@@ -28,6 +29,7 @@ struct wanted {
     uint32_t seat;
     uint64_t number;
     struct damaged record;
+    bool was_read;
     int64_t size;
     uint8_t value[RECORD_VALUE_MAX];
 };
@@ -37,6 +39,7 @@ static void look_up(struct request *request, int error, struct store_reader *rea
 {
     struct wanted *w = container_of(request, struct wanted, request);
     struct repair *r = w->repair; /* once @w is in the queue, the loop may free it */
+    w->was_read = error == 0;
     w->size = error ? error : store_record(reader, &w->record, w->value, sizeof w->value);
     if (queue_push(&r->served, &request->item, 0) < 0)
         free(w);
@@ -74,7 +77,8 @@ static void answer_others(struct repair *r)
                                             .is_found = w->size >= 0,
                                             .size = w->size > 0 ? (uint32_t)w->size : 0,
                                             .value = w->value}};
-        transport_send(h->transport, UINT32_C(1) << w->seat, &m);
+        if (w->was_read) /* otherwise that member would conclude that this one lacks the record */
+            transport_send(h->transport, UINT32_C(1) << w->seat, &m);
         atomic_fetch_sub(&r->serving, 1);
         free(w);
     }
@@ -157,7 +161,9 @@ void repair_on_message(void *repair, uint32_t seat, const struct peer_message *m
         return;
     if (m->kind == PEER_RECORD_GET)
         on_get(r, seat, &m->record_get);
-    if (m->kind == PEER_RECORD)
+    if (m->kind == PEER_RECORD && (m->record.number & CHUNK_REPAIR_NUMBER))
+        chunk_repair_on_record(&r->chunks, seat, &m->record);
+    else if (m->kind == PEER_RECORD)
         on_record(r, seat, &m->record);
 }
 
@@ -171,6 +177,8 @@ static void take_result(struct repair *r)
 {
     const struct host *h = r->host;
     int rc = atomic_exchange(&r->result, NO_RESULT);
+    if (rc != NO_RESULT && r->chunks.phase == CHUNK_WRITING)
+        chunk_repair_on_written(&r->chunks, rc);
     if (rc == NO_RESULT || r->phase != REPAIR_WRITING)
         return;
     if (rc) {
@@ -191,8 +199,10 @@ static void take_result(struct repair *r)
 static void begin(struct repair *r)
 {
     const struct host *h = r->host;
-    if (!store_damaged(h->store, &r->record))
+    if (r->chunks.phase == CHUNK_WRITING || !store_is_unsound(h->store) ||
+        !store_damaged(h->store, &r->record))
         return;
+    r->chunks.phase = CHUNK_IDLE; /* the store thread takes one value at a time */
     r->tries = 0;
     r->began_ns = clock_now_ns();
     ask(r);
@@ -225,7 +235,12 @@ void repair_tick(void *repair)
         ask(r);
     if (r->phase == REPAIR_NONE && may_mend)
         begin(r);
-    atomic_store(&r->may_mend, may_mend);
     if (r->phase == REPAIR_NONE)
+        chunk_repair_advance(&r->chunks);
+    if (!h->config.is_arbiter)
+        lost_search_tick(&r->search, h->store);
+    bool has_source = !store_is_unsound(h->store) && chunk_repair_has_source(&r->chunks);
+    atomic_store(&r->may_mend, may_mend || has_source);
+    if (r->phase == REPAIR_NONE && lost_set_totals(damage_lost_chunks(h->store)).wanted == 0)
         reads_on_mended(&h->reads);
 }

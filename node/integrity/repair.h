@@ -2,13 +2,15 @@
  *
  * The loop asks one member after the other, and gives each answer to the store thread, which can
  * tell whether that is the value that was written here (fs/store/maintenance/repair.h). It repairs one record
- * at a time, with a few answers at most. If none fits, this host goes into quarantine. Loop thread,
- * but where said. */
+ * at a time, with a few answers at most. If none fits, this host goes into quarantine. Lost file
+ * data follows other rules (node/integrity/chunk_repair.h). Loop thread, but where said. */
 #ifndef NODE_UPKEEP_REPAIR_H
 #define NODE_UPKEEP_REPAIR_H
 
 #include "fs/store/records/damage.h"
 #include "node/host/host.h"
+#include "node/integrity/chunk_repair.h"
+#include "node/integrity/lost_search.h"
 
 #define REPAIR_ANSWER_NS (500 * NS_PER_MS) /* then another member is asked */
 #define REPAIR_REST_NS   (60 * NS_PER_S)   /* after a failed repair, if there was no quarantine */
@@ -32,6 +34,8 @@ struct repair {
     _Atomic int result;    /* of the store thread's repair; 1: none yet */
     struct queue served;   /* records looked up for others */
     _Atomic uint32_t serving;
+    struct chunk_repair chunks;
+    struct lost_search search;
 };
 
 void repair_init(struct repair *r, struct host *h);

@@ -63,8 +63,7 @@ static void record_step(struct scrubber *s, const struct scrub *scrub, bool is_e
 /* One success is enough: from then on, the checksums of the pages reveal every lost write. */
 static void audit_once(struct scrubber *s)
 {
-    struct store_damage damage;
-    if (!s->has_audited && !store_damage(s->store, &damage))
+    if (!s->has_audited && !store_is_unsound(s->store))
         s->has_audited = store_audit(s->store, &s->stopping) == 0;
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/text/advice.h"
 #include "node/quota/quota_summary.h"
+#include "node/report/health/lost_report.h"
 #include "node/report/health/remedies.h"
 #include "node/writebehind/writebehind.h"
 
@@ -67,9 +68,11 @@ void status_on_request(void *sources, struct admin_request *r, const msgpack_obj
     for (uint32_t i = 0; i < health.reason_count; i++)
         if (strcmp(health.reasons[i].code, "quota_low") == 0)
             name_quota(s->host, &health.reasons[i]);
+    lost_report_name(s->quarantine->repair, &health);
     size_t map = pack_begin(&b, NULL);
     status_pack_keys(s, &health, &b, false);
     pack_refusals(&b, s->host);
+    lost_report_pack(s->quarantine->repair, &b);
     pack_end_map(&b, map);
     admin_reply(r, &b);
     buffer_deinit(&b);

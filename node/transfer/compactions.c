@@ -55,8 +55,7 @@ static const char *why_not(const struct compactions *all, char out[ADVICE_SIZE])
         return "compact: the daemon is stopping; start it, then try again";
     if (!h->driver)
         return "compact: the cluster has not formed yet; start paxfsd on every host";
-    struct store_damage damage;
-    if (h->is_quarantined || store_damage(h->store, &damage))
+    if (h->is_quarantined || store_is_unsound(h->store))
         return advice_format(out,
                              "compact: this host's store is damaged; follow the advice of %s first",
                              COMMAND("status"));
@@ -127,6 +126,11 @@ static void answer_error(struct compaction *c, const struct compactor_result *re
                  "compact: aborted because the copy fell more than %d MiB behind the store; try "
                  "again under a lighter write load",
                  (int)(COMPACTOR_BYTES / MIB));
+    else if (result->error == -EBADMSG)
+        snprintf(text, sizeof text,
+                 "compact: could not %s, because the store is corrupt or was being repaired; it is "
+                 "unchanged. See %s, then try again",
+                 result->doing, COMMAND("status"));
     else
         snprintf(text, sizeof text, "compact: could not %s: %s; the store is unchanged",
                  result->doing, strerror(-result->error));

@@ -15,6 +15,7 @@
 #include "fs/store/catch_up/diff.h"
 #include "fs/store/stub_transfer/stub_stream.h"
 #include "fs/store/lmdb/format.h"
+#include "fs/store/maintenance/import.h"
 #include "base/queue.h"
 
 static_assert(SNAPSHOT_WINDOW % SNAPSHOT_PIECE_MAX == 0, "whole pieces are asked for");
@@ -111,6 +112,7 @@ static int check_whole(struct import *i, uint64_t hash)
     int rc = i->stubs ? stub_import_end(i->stubs) : 0;
     if (rc < 0)
         return rc;
+    store_import_accept_corrupt_data(i->import);
     rc = store_import_finish(i->import, i->r->edges.node);
     if (rc < 0)
         i->import = NULL;
@@ -459,6 +461,7 @@ void snapshot_receive_on_gone(struct snapshot_receive *r, uint64_t node, uint64_
 static void fall_back(struct snapshot_receive *r, uint64_t now_ns)
 {
     const char *why = r->failure == -EXDEV     ? "most data is new, or the feature level differs"
+                      : r->failure == -ENODATA ? "the source lacks file data that this host has"
                       : r->failure == -EPROTO  ? "received an invalid answer"
                       : r->failure == -EBADMSG ? "a record or a range sum is corrupt"
                                                : strerror(-r->failure);

@@ -9,6 +9,7 @@ from light_member import MIB, await_verdict, create
 # One of the tests' own programs, made by: cmake --build --preset release --target store_edit
 STORE_EDIT = os.path.join(TOOLS, "store_edit")
 LINES = b"".join(b"line %09d of the file that is damaged\n" % i for i in range(20000))
+SMALL = b"the only line of a small file\n"
 DECISION_S = 3 # a host that sees another copy sets its corrupt store aside within this time
 
 
@@ -35,6 +36,11 @@ def flip_all(path, pattern, at):
             f.write(bytes([content[found + at] ^ 0x04]))
             count, found = count + 1, content.find(pattern, found + 1)
     check(count > 0, "the pattern is nowhere in %s" % path)
+
+
+def flip_record_of_small(c, k):
+    """Corrupts the record with the file data SMALL in front of that data, so that no change of it can be applied."""
+    flip_all(environment(c, k), SMALL, -1)
 
 
 def read_or_error(path):

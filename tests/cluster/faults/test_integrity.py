@@ -1,8 +1,8 @@
 """A host whose disk, or whose state, turns out to be wrong gives nothing wrong out and repairs itself."""
 import glob, os, signal, time
 
-from corruption import (LINES, STORE_EDIT, await_rebuilt, await_repaired, codes, environment, flip_all, read_or_error,
-                        write_file)
+from corruption import (LINES, SMALL, STORE_EDIT, await_rebuilt, await_repaired, codes, environment, flip_all,
+                        flip_record_of_small, read_or_error, write_file)
 from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_until
 
 MIB = 1 << 20
@@ -79,13 +79,12 @@ def a_host_that_is_alone_forgives_its_store_one_fault(c):
 
 @test(limit=120)
 def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(c):
-    write_file(c, LINES)
+    write_file(c, SMALL)
     victim = c.follower()
     c.stop(victim) # which makes the last checkpoint
     c.start(victim, env=dict(c.environment(), PAXFS_CHECKPOINTS="off"))
-    at = LINES.index(b"line %09d of" % 12346)
     with open(c.mnt(victim, "file"), "r+b", 0) as f:
-        os.pwrite(f.fileno(), b"line", at)
+        os.pwrite(f.fileno(), SMALL[:1], 0)
         os.fsync(f.fileno())
     c.check_equal()
     # After HINT_NS, the victim's next log batch records that the write is decided. Without a third host, each
@@ -98,14 +97,14 @@ def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(
             os.fsync(f.fileno())
     c.kill(victim)
     c.signal(third, signal.SIGCONT)
-    flip_all(environment(c, victim), b"line %09d of" % 12345, 7)
+    flip_record_of_small(c, victim)
     c.start(victim, expect=None)
     check("assertion_failed" not in c.log(victim), "the daemon continued after a half-applied command")
 
     def is_readable():
         if "event=quarantine_ended" in c.log(victim):
             c.start(victim, expect=None) # mounts it, if it is not mounted
-        return read_or_error(c.mnt(victim, "file")) == LINES
+        return read_or_error(c.mnt(victim, "file")) == SMALL
     wait_until(is_readable, 40, "the file can be read")
     c.check_equal()
     check("replaying the log failed" in c.log(victim), "the replay did not meet the corrupt record")

@@ -4,7 +4,7 @@ import errno, os, shutil, signal, subprocess, time
 import harness, memory
 from arbiters import (SMALL_DISK, W, await_standby, begin, begin_with_different_stores, check_blocks, destroy,
                       make_outdated, recover, write_blocks)
-from corruption import LINES, codes, environment, flip_all, read_or_error, write_file
+from corruption import LINES, SMALL, codes, environment, flip_all, flip_record_of_small, read_or_error, write_file
 from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
 from releases import finish, level, next_programs
@@ -200,15 +200,14 @@ def a_corrupt_record_is_unreadable_until_the_other_data_host_returns(c):
 @test(up=False, verify=False)
 def two_stores_that_are_both_corrupt_are_both_kept(c):
     a, b = begin(c)
-    write_file(c, LINES)
+    write_file(c, SMALL)
     for k in a, b:
         c.stop(k) # which makes a checkpoint
         c.start(k)
     await_standby(c, a)
     for k in a, b:
-        flip_all(environment(c, k), b"line %09d of" % 12345, 7)
-    subprocess.Popen(["dd", "if=/dev/zero", "of=" + c.mnt(a, "file"), "bs=1", "count=1", "conv=notrunc,fsync",
-                      "seek=%d" % LINES.index(b"line %09d of" % 12346)])
+        flip_record_of_small(c, k)
+    subprocess.Popen(["dd", "if=/dev/zero", "of=" + c.mnt(a, "file"), "bs=1", "count=1", "conv=notrunc,fsync"])
     for k in a, b:
         wait_until(lambda k=k: "event=disk_failed" in c.log(k) or "event=quarantine " in c.log(k), 30, "n%d stops" % k)
         check(not os.path.exists(c.state(k, "quarantine")), "n%d gave up its store" % k)
