@@ -17,6 +17,9 @@ void frontend_lock_ops(struct fuse_lowlevel_ops *ops);
  * caller frees. Returns NULL and leaves @command unchanged if this host has not claimed the target,
  * or the source is large, sparse or not readable without waiting. Worker threads. */
 void *small_copy_as_write(const struct frontend *f, struct fs_command *command);
+/* True if the copy @command would combine a chunk that this host has lost with another one. Reads
+ * and writes must then replace it, because a read waits for the repair. Worker threads. */
+bool mixed_copy_has_lost_input(const struct fs_command *command);
 
 /* Submits the FS_COPY or FS_SNAPSHOT_COPY @command, and replies to the COPY_FILE_RANGE. */
 void submit_copy(fuse_req_t fuse, struct fs_command *command);

@@ -565,7 +565,8 @@ void submit_copy(fuse_req_t fuse, struct fs_command *command)
         fuse_reply_err(fuse, EOPNOTSUPP); /* the kernel then uses WRITE, which has kill_suid */
         return;
     }
-    if (shared_pages_forbid_copy(fuse_req_userdata(fuse), command)) {
+    if (shared_pages_forbid_copy(fuse_req_userdata(fuse), command) ||
+        mixed_copy_has_lost_input(command)) {
         fuse_reply_err(fuse, EOPNOTSUPP);
         return;
     }
