@@ -1,0 +1,255 @@
+"""Corrupt file data stops no host. It is repaired if any host has a good copy, and otherwise only its chunk fails."""
+import errno, os, time
+
+import light_member as light
+import outages, trees
+from corruption import DECISION_S, check_not_set_aside, codes, environment, flip_all, read_or_error
+from files import errno_of
+from harness import PAXFS, check, run, test, wait_until
+from light_member import CHUNK
+from lost_chunks import (MARK_SIZE, await_no_damage, check_chunks, check_no_host_stopped, copy_range, corrupt, damaged_files,
+                         paused, write_at)
+from snapshots import snapshot
+
+HOSTS = 1, 2, 3
+SIZE = 2 * CHUNK + 9000
+MIDDLE, LAST = CHUNK + 100, 2 * CHUNK + 100 # offsets in the chunks 1 and 2
+
+
+def create(c, name, size=SIZE):
+    data = light.create(c, name, size)
+    c.check_equal()
+    return data
+
+
+def append(path, data):
+    with open(path, "ab", 0) as f:
+        f.write(data)
+        os.fsync(f.fileno())
+    return data
+
+
+def create_lost(c, name):
+    """Chunk 1 of the new file is corrupt on all hosts, and its last chunk has become a stub."""
+    data = create(c, name)
+    corrupt(c, c.data_hosts(), data, MIDDLE, LAST)
+    return data + append(c.mnt(1, name), b"one more line\n")
+
+
+def check_lost(path, data, lost, **options):
+    check(check_chunks(path, data, lost, **options) == lost, "%s: destroyed data was read" % path)
+
+
+def await_named(c, k, *files):
+    wait_until(lambda: damaged_files(c, k) == set(files), 20, "the status of n%d names %s" % (k, files))
+
+
+@test(unfinished=True)
+def appends_to_logs_that_are_each_corrupt_on_another_host_lose_nothing(c):
+    logs = {k: create(c, "log%d" % k) for k in HOSTS}
+    for k in HOSTS:
+        corrupt(c, [k], logs[k], LAST)
+    appends = {k: light.start(append, c.mnt(k % 3 + 1, "log%d" % k), b"one more line\n") for k in HOSTS}
+    for k in HOSTS:
+        logs[k] += light.result(appends[k])
+    for k in HOSTS: # no program has read the log yet
+        wait_until(lambda k=k: "event=repaired" in c.log(k), 20, "n%d repairs its log" % k)
+        for n in HOSTS:
+            check_chunks(c.mnt(k, "log%d" % n), logs[n])
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+@test(nodes=1, unfinished=True)
+def a_sole_host_survives_an_append_to_a_corrupt_chunk(c):
+    other, log = create(c, "other"), create(c, "log")
+    c.stop(1)
+    c.start(1, env=dict(c.environment(), PAXFS_CHECKPOINTS="off"))
+    corrupt(c, [1], log, LAST)
+    log += append(c.mnt(1, "log"), b"one more line\n")
+    for end in c.kill, c.stop, None: # the first start replays the append, and the second finds its stub
+        await_named(c, 1, ("/log", None))
+        check_chunks(c.mnt(1, "other"), other)
+        check_lost(c.mnt(1, "log"), log, {2})
+        if end:
+            end(1)
+            c.start(1)
+    os.unlink(c.mnt(1, "log"))
+    await_no_damage(c)
+    check_no_host_stopped(c)
+    c.stop(1)
+    run(PAXFS, "fsck", c.state(1))
+    c.start(1)
+
+
+@test()
+def a_chunk_that_is_corrupt_everywhere_fails_alone(c):
+    os.mkdir(c.mnt(1, "private"), 0o700)
+    data = create(c, "private/file")
+    corrupt(c, HOSTS, data, MIDDLE)
+    for k in HOSTS:
+        check_lost(c.mnt(k, "private/file"), data, {1}, flags=0) # its read-ahead covers the other chunks
+        await_named(c, k, ("/private/file", None))
+    check("/private/file" in outages.paxfs(c, 1, "status", expect=1).output, "the status does not name the file")
+    public = trees.read(c.mnt(1, ".paxfs", "status"))
+    check(b"damaged" in public and b"private" not in public, "all users can read the name")
+    time.sleep(DECISION_S)
+    check_no_host_stopped(c)
+    trees.write(c.mnt(2, "private/file"), b"new")
+    await_no_damage(c)
+
+
+@test()
+def hosts_keep_their_stores_if_a_record_is_corrupt_everywhere(c):
+    value = os.urandom(32)
+    trees.write(c.mnt(1, "file"), b"kept")
+    os.setxattr(c.mnt(1, "file"), "user.a", value)
+    c.check_equal()
+    for k in HOSTS:
+        with paused(c, k):
+            flip_all(environment(c, k), value, 7)
+    check(errno_of(os.getxattr, c.mnt(2, "file"), "user.a") == errno.EIO, "no EIO")
+    for k in HOSTS:
+        wait_until(lambda k=k: "event=not_repaired" in c.log(k), 20, "n%d finds no copy" % k)
+    time.sleep(DECISION_S)
+    check_no_host_stopped(c)
+    for k in HOSTS:
+        check_not_set_aside(c, k)
+        check(trees.read(c.mnt(k, "file")) == b"kept", "n%d has lost the file" % k)
+
+
+@test()
+def many_corrupt_chunks_on_every_host_are_all_repaired(c):
+    data = create(c, "file", 150 * CHUNK)
+    for k in HOSTS: # each chunk keeps one good copy
+        corrupt(c, [k], data, *(index * CHUNK + 100 for index in range(150) if index % 3 != k % 3))
+    for k in HOSTS:
+        check(read_or_error(c.mnt(k, "file")) == data, "n%d cannot read the file" % k)
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+@test(nodes=2, unfinished=True)
+def a_file_with_lost_chunks_can_be_overwritten_truncated_and_deleted(c):
+    files = {name: create_lost(c, name) for name in ("replaced", "rewritten", "truncated", "deleted")}
+    await_named(c, 2, *(("/" + name, None) for name in files if check_chunks(c.mnt(2, name), files[name], {1, 2})))
+    new = os.urandom(SIZE + 100)
+    trees.write(c.mnt(2, "replaced"), new)
+    for at in reversed(range(0, len(new), 5000)):
+        write_at(c.mnt(1, "rewritten"), at, new[at:at + 5000])
+    os.truncate(c.mnt(1, "truncated"), MIDDLE)
+    check_lost(c.mnt(2, "truncated"), files["truncated"][:MIDDLE], {1})
+    os.truncate(c.mnt(1, "truncated"), CHUNK)
+    os.unlink(c.mnt(2, "deleted"))
+    for k in 1, 2:
+        for name, data in ("replaced", new), ("rewritten", new), ("truncated", files["truncated"][:CHUNK]):
+            check_chunks(c.mnt(k, name), data)
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+@test(nodes=1, unfinished=True)
+def the_status_names_copies_and_snapshots_of_a_lost_chunk(c):
+    trees.write(c.mnt(1, "file"), bytes(40 << 20)) # once it is emptied, its data is not under its inode number
+    data = create_lost(c, "file")
+    os.mkdir(c.mnt(1, "directory"))
+    trees.write(c.mnt(1, "directory/copy"), b"")
+    copy_range(c.mnt(1, "file"), c.mnt(1, "directory/copy"), 0)
+    check_lost(c.mnt(1, "directory/copy"), data, {1, 2})
+    await_named(c, 1, ("/file", None), ("/directory/copy", None))
+    snapshot(c, 1, "create", "old")
+    os.unlink(c.mnt(1, "directory/copy"))
+    trees.write(c.mnt(1, "file"), b"new")
+    check_lost(c.mnt(1, ".paxfs/snapshots/old/file"), data, {1, 2})
+    await_named(c, 1, ("/file", "old"), ("/directory/copy", "old"))
+    snapshot(c, 1, "delete", "old")
+    await_no_damage(c)
+
+
+@test(nodes=2, unfinished=True)
+def a_copy_combines_chunks_that_are_corrupt_on_different_hosts(c):
+    data, head = create(c, "source"), create(c, "target", 5000)
+    corrupt(c, [1], data, 100)
+    corrupt(c, [2], data, MIDDLE)
+    corrupt(c, [2], head, 100)
+    copy_range(c.mnt(1, "source"), c.mnt(1, "target"), len(head))
+    for k in 1, 2:
+        check_chunks(c.mnt(k, "target"), head + data)
+
+
+@test(unfinished=True)
+def write_behind_continues_beside_a_corrupt_chunk(c):
+    path = os.path.join(c.claim(1, "directory"), "log")
+    data = light.create(c, "directory/log", SIZE)
+    wait_until(lambda: data[LAST:LAST + MARK_SIZE] in trees.read(environment(c, 1)), 10, "the data is stored")
+    c.check_equal()
+    corrupt(c, [1], data, LAST)
+    with open(path, "ab", 0) as f:
+        def is_buffered():
+            nonlocal data
+            before, line = c.changes_made(1), os.urandom(10)
+            data += line[:f.write(line)]
+            return c.changes_made(1) > before and "event=repaired" in c.log(1)
+        wait_until(is_buffered, 20, "the chunk is repaired, and appends use write-behind")
+    for k in HOSTS:
+        check_chunks(c.mnt(k, "directory/log"), data)
+    check("changes_lost" not in codes(c, 1), "changes were lost")
+    check_no_host_stopped(c)
+
+
+@test(unfinished=True)
+def a_chunk_that_keeps_changing_is_repaired(c):
+    data, counter = create(c, "file", CHUNK), iter(range(1 << 60))
+    victim = c.follower()
+    corrupt(c, [victim], data, 20000)
+    with open(c.mnt(c.leader(), "file"), "r+b", 0) as f:
+        def change():
+            os.pwrite(f.fileno(), b"%16d" % next(counter), 0)
+        change()
+        with light.repeating(change, change):
+            wait_until(lambda: "event=repaired" in c.log(victim), 20, "the chunk is repaired")
+    check("event=not_repaired" not in c.log(victim), "a repair has failed")
+    check(trees.read(c.mnt(victim, "file"))[16:] == data[16:], "wrong data")
+
+
+@test(unfinished=True)
+def two_hosts_with_stubs_do_not_outvote_the_good_copy(c):
+    data = create(c, "file")
+    c.stop(3)
+    corrupt(c, [1, 2], data, LAST)
+    data += append(c.mnt(1, "file"), b"one more line\n")
+    check_lost(c.mnt(1, "file"), data, {2})
+    c.dev("verify", expect=1) # n3 will replay this comparison
+    c.start(3)
+    for k in HOSTS:
+        wait_until(lambda k=k: read_or_error(c.mnt(k, "file")) == data, 20, "n%d has the file" % k)
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+@test(nodes=1, unfinished=True)
+def compaction_transfers_and_fsck_carry_lost_chunks(c):
+    data = create_lost(c, "file")
+    await_named(c, 1, ("/file", None))
+    outages.paxfs(c, 1, "compact")
+    c.add()
+    light.join(c, 3)
+    c.start(3)
+    light.await_verdict(c, 1, "equal", 0)
+    for k in HOSTS:
+        check_lost(c.mnt(k, "file"), data, {1, 2})
+    await_named(c, 2, ("/file", None))
+    check_no_host_stopped(c)
+    c.stop(2)
+    problems = run(PAXFS, "fsck", c.state(2), expect=1).output
+    check(problems.count("is corrupt in chunk") == 2 and "digest" not in problems, "fsck: %s" % problems)
+    c.start(2)
+
+
+@test(up=False)
+def a_light_member_reads_chunks_that_are_corrupt_on_different_hosts(c):
+    light.up(c)
+    data = create(c, "file", 3 * CHUNK)
+    for k in HOSTS:
+        corrupt(c, [k], data, (k - 1) * CHUNK + 100)
+    light.check_read(c, "file", data)
