@@ -109,7 +109,7 @@ static int count_lost(struct store_fixture *f)
     static uint8_t wanted[CHUNK_SIZE];
     int lost = 0;
     for (int file = 0; file < FILES; file++) {
-        for (uint64_t index = 0; index <= 2 * SIZE / CHUNK_SIZE; index++) {
+        for (uint64_t index = 0; index <= (uint64_t)SIZE * 2 / CHUNK_SIZE; index++) {
             int size = read_chunk(f, file, index, found);
             lost += size == -EBADMSG;
             cr_assert(size == -EBADMSG || (size == read_chunk(&intact, file, index, wanted) &&
@@ -206,6 +206,7 @@ Test(lost, changes_have_the_outcomes_and_the_light_digest_of_an_intact_store)
             expect_repair(&victim);
     }
     expect_reached("stubs at one time", stubs_max, 2);
+    cr_expect(reached_all());
     cr_expect_eq(store_fixture_problems(&victim), 0);
 }
 
