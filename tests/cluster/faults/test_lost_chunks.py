@@ -12,6 +12,7 @@ from lost_chunks import (MARK_SIZE, await_no_damage, check_chunks, check_no_host
 from snapshots import snapshot
 
 HOSTS = 1, 2, 3
+PAGE = 4096
 SIZE = 2 * CHUNK + 9000
 MIDDLE, LAST = CHUNK + 100, 2 * CHUNK + 100 # offsets in the chunks 1 and 2
 
@@ -80,6 +81,22 @@ def a_sole_host_survives_an_append_to_a_corrupt_chunk(c):
     c.stop(1)
     run(PAXFS, "fsck", c.state(1))
     c.start(1)
+
+
+@test(nodes=1, unfinished=True)
+def a_zeroed_page_of_file_data_costs_only_its_chunk(c):
+    data = create(c, "file")
+    with paused(c, 1), open(environment(c, 1), "r+b", 0) as f:
+        content = f.read()
+        for offset in MIDDLE, LAST: # with the header of the page
+            os.pwrite(f.fileno(), bytes(PAGE), content.index(data[offset:offset + MARK_SIZE]) // PAGE * PAGE)
+    data += append(c.mnt(1, "file"), b"one more line\n")
+    check_lost(c.mnt(1, "file"), data, {1, 2})
+    wait_until(lambda: outages.paxfs(c, 1, "compact", expect=None).code == 0, 20, "the store can be copied")
+    check_lost(c.mnt(1, "file"), data, {1, 2})
+    os.unlink(c.mnt(1, "file"))
+    await_no_damage(c)
+    check_no_host_stopped(c)
 
 
 @test()
