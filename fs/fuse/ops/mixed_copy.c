@@ -9,11 +9,13 @@
 
 #include "fs/store/read/tree_snapshot_query.h"
 
+/* Reads the start of the chunk, because @offset can be at or beyond the end of the file. */
 static bool is_lost(struct store_reader *reader, uint64_t ino, uint64_t offset)
 {
     struct iovec pieces[STORE_IOV_MAX];
     int count = STORE_IOV_MAX;
-    int64_t rc = store_read(reader, ino, offset, 1, pieces, &count, nullptr);
+    int64_t rc =
+        store_read(reader, ino, offset - (offset % CHUNK_SIZE), 1, pieces, &count, nullptr);
     return rc == -EBADMSG || rc == -EIO;
 }
 

@@ -185,13 +185,13 @@ def the_status_names_copies_and_snapshots_of_a_lost_chunk(c):
 
 @test(nodes=2, unfinished=True)
 def a_copy_combines_chunks_that_are_corrupt_on_different_hosts(c):
-    data, head = create(c, "source"), create(c, "target", 5000)
-    corrupt(c, [1], data, 100)
-    corrupt(c, [2], data, MIDDLE)
-    corrupt(c, [2], head, 100)
-    copy_range(c.mnt(1, "source"), c.mnt(1, "target"), len(head))
-    for k in 1, 2:
-        check_chunks(c.mnt(k, "target"), head + data)
+    for submitter in 1, 2: # the first lacks a chunk of the source, and the second the end of the target
+        data, head = create(c, "source"), create(c, "target", 5000)
+        corrupt(c, [1], data, 100)
+        corrupt(c, [2], head, 100)
+        copy_range(c.mnt(submitter, "source"), c.mnt(submitter, "target"), len(head))
+        for k in 1, 2:
+            check_chunks(c.mnt(k, "target"), head + data)
 
 
 @test(unfinished=True)
