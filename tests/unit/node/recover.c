@@ -449,13 +449,13 @@ Test(recover, interrupted_once_anywhere_the_second_try_ends_it, .timeout = 300)
     cr_assert_eq(system(command), 0);
 }
 
-/* The log creates two files, and then appends to corrupt data. */
+/* The log creates two files, and then appends to a chunk whose record is corrupt. */
 static void check_abandoned(uint64_t decided, uint64_t kept)
 {
     static const char text[] = "the bytes that become corrupt";
     uint64_t ino = made(op_write(&f, store_fixture_find(&f, "/stored"), 0, text, sizeof text, 0));
     store_fixture_checkpoint(&f);
-    store_fixture_flip(&f, text, sizeof text, 3);
+    store_fixture_flip(&f, text, sizeof text, sizeof text); /* the record's check */
     const struct fs_command append = {
         .op = FS_WRITE, .ino = ino, .offset = sizeof text,
         .data = (const uint8_t *)text, .data_size = 1};

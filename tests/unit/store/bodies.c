@@ -446,7 +446,10 @@ Test(bodies, a_write_does_not_give_corrupt_bytes_a_new_hash)
     command.bytes = bytes;
     struct store_applied applied;
     cr_assert_eq(store_begin(f.store), 0);
-    cr_expect_eq(store_apply(f.store, f.slot + 1, 0, &command, &applied, NULL, NULL), -EBADMSG);
+    int rc = store_apply(f.store, f.slot + 1, 0, &command, &applied, NULL, NULL);
+    bool stores_stub = store_level(f.store) >= LEVEL_LOST_CHUNKS;
+    cr_expect_eq(rc, stores_stub ? 0 : -EBADMSG);
+    cr_expect_eq(f.store->meta.stubs, stores_stub);
     store_abort(f.store);
 }
 

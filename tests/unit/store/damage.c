@@ -102,7 +102,11 @@ static int write_over(uint64_t offset, uint32_t size)
 Test(damage, of_file_data_is_not_carried_into_what_is_written_beside_it)
 {
     store_fixture_flip(&f, WORDS, strlen(WORDS), 3);
-    cr_expect_eq(write_over(40000, 10), -EBADMSG);
+    if (store_level(f.store) < LEVEL_LOST_CHUNKS)
+        cr_expect_eq(write_over(40000, 10), -EBADMSG);
+    else
+        cr_expect_eq(op_write(&f, ino, 40000, data, 10, 0).error, 0);
+    cr_expect_eq(read_at(50000, 10), -EBADMSG);
     cr_expect_eq(write_over(32768, 32768), 0, "nothing of it stays");
 }
 
