@@ -84,7 +84,9 @@ int mirror_contents_compare(int source, int target, uint64_t size, struct mirror
             rc = read_exactly(source, bytes, start, end);
             if (rc == 0)
                 rc = read_exactly(target, bytes + READ_SIZE, start, end);
-            differs = rc == 0 && memcmp(bytes, bytes + READ_SIZE, end - start) != 0;
+            /* A lost chunk counts as a difference. The copy reports any other cause of EIO. */
+            differs = rc == -EIO || (rc == 0 && memcmp(bytes, bytes + READ_SIZE, end - start) != 0);
+            rc = differs ? 0 : rc;
         }
         if (rc == 0 && differs)
             rc = add_widened(r, from, start, end);

@@ -64,11 +64,13 @@ static bool check(struct executor *x, const char *verb, struct mirror_entry *e, 
     }
     if (rc == -ESTALE || rc == -ENOENT)
         rc = has_source(&x->worker) ? -EAGAIN : -ESTALE;
+    /* During an outage, the source cannot be opened either. */
+    const bool has_lost_chunk = rc == -EIO && has_source(&x->worker);
     pthread_mutex_lock(&p->lock);
     if (!x->all->is_stopped)
         p->on_error(p->context, verb, e, -rc);
     x->all->rc = x->all->rc && x->all->rc != -EMLINK ? x->all->rc : rc;
-    if (!concerns_one_file(-rc))
+    if (!concerns_one_file(-rc) && !has_lost_chunk)
         x->all->is_stopped = true;
     pthread_mutex_unlock(&p->lock);
     e->has_failed = rc != -EMLINK;

@@ -62,7 +62,7 @@ static int compare_data(struct mirror_file *f, int source, int target)
         return from.st_rdev != to.st_rdev;
     ssize_t size = readlinkat(source, "", texts[0], PATH_MAX);
     if (size < 0)
-        return -errno;
+        return errno == EIO ? 1 : -errno;
     return readlinkat(target, "", texts[1], PATH_MAX) != size ||
            memcmp(texts[0], texts[1], (size_t)size) != 0;
 }

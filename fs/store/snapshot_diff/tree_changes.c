@@ -244,6 +244,14 @@ static int read_side(struct tree_changes *c, struct inode_pair *p, enum tree_sid
     return rc == -ENOENT ? 0 : rc;
 }
 
+int tree_changes_read_inode(struct tree_changes *c, uint64_t ino, struct inode_pair *p)
+{
+    p->ino = ino;
+    c->visited++;
+    int rc = read_side(c, p, TREE_OLD);
+    return rc ? rc : read_side(c, p, TREE_NEW);
+}
+
 int tree_changes_next_inode(struct tree_changes *c, struct inode_pair *p)
 {
     struct history_key key;
@@ -260,10 +268,7 @@ int tree_changes_next_inode(struct tree_changes *c, struct inode_pair *p)
     }
     if (u64_min(changed, c->next_created) == NONE)
         return -ENOENT;
-    p->ino = u64_min(changed, c->next_created);
-    c->visited++;
-    rc = read_side(c, p, TREE_OLD);
-    return rc ? rc : read_side(c, p, TREE_NEW);
+    return tree_changes_read_inode(c, u64_min(changed, c->next_created), p);
 }
 
 /* ---- names and extended attributes ---- */
@@ -425,8 +430,8 @@ int tree_changes_compare_chunk(struct tree_changes *c, const struct inode_pair *
     uint8_t hashes[TREE_SIDES][CHUNK_HASH_SIZE] = {{0}};
     for (int side = 0; side < TREE_SIDES; side++) {
         size_t size;
-        int rc = p->has[side] ? chunk_hash(c->sides[side], c->txn, p->of[side].data, index, &size,
-                                           hashes[side])
+        int rc = p->has[side] ? chunk_identity(c->sides[side], c->txn, p->of[side].data, index,
+                                               &size, hashes[side])
                               : 0;
         if (rc)
             return rc;

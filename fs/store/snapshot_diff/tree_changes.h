@@ -65,6 +65,8 @@ void tree_changes_end(struct tree_changes *c);
 
 /* Moves @p to the next inode after p->ino. It may be absent from both states. */
 int tree_changes_next_inode(struct tree_changes *c, struct inode_pair *p);
+/* Moves @p to the inode @ino, which need not be a candidate. */
+int tree_changes_read_inode(struct tree_changes *c, uint64_t ino, struct inode_pair *p);
 
 /* Sets @key to the position before all keys of the inode @ino. */
 void tree_key_start(struct history_key *key, uint64_t ino);

@@ -8,6 +8,7 @@
 #include "base/tally.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
+#include "fs/store/records/damage.h"
 
 enum { RECORD_SIZE_MAX = 128 + FILE_NAME_MAX, QUOTA_BLOCK_SIZE = 4096 };
 
@@ -320,6 +321,23 @@ static int digest_attributes(const struct lister *l, const struct inode *inode,
     return 0;
 }
 
+/* A restore must replace a corrupt chunk even by one that has the same hash. Such a chunk therefore
+ * gets another identity in the new state. Data is read only while the store has lost chunks. */
+static int identify_chunk(const struct lister *l, enum tree_side side, uint64_t data,
+                          uint64_t index, size_t *size, uint8_t hash[CHUNK_HASH_SIZE])
+{
+    const struct store *s = l->changes->sides[side];
+    struct chunk_view view;
+    int rc = chunk_identity(s, l->changes->txn, data, index, size, hash);
+    if (rc || side == TREE_OLD || lost_set_totals(damage_lost_chunks(s)).count == 0)
+        return rc;
+    rc = chunk_read(s, l->changes->txn, data, index, &view);
+    if (view.loss == CHUNK_NOT_LOST)
+        return rc;
+    hash[0] ^= 1;
+    return 0;
+}
+
 /* Also counts the bytes, because st_blocks includes truncated data that is not freed yet. */
 static int digest_data(const struct lister *l, const struct inode *inode,
                        struct tree_listing_record *r)
@@ -334,7 +352,7 @@ static int digest_data(const struct lister *l, const struct inode *inode,
         int rc = chunk_next(s, l->changes->txn, inode->data, &index, &size);
         if (rc)
             return rc == -ENOENT ? 0 : rc;
-        rc = chunk_hash(s, l->changes->txn, inode->data, index, &size, hash);
+        rc = identify_chunk(l, l->side, inode->data, index, &size, hash);
         if (rc || (rc = check_cancelled(l)))
             return rc;
         mix(r->data_digest, &index, sizeof index);
@@ -352,8 +370,8 @@ static int compare_chunk(struct lister *l, const struct inode_pair *p, uint64_t 
     uint64_t start = index * CHUNK_SIZE;
     int rc = check_cancelled(l);
     for (int side = 0; rc == 0 && side < TREE_SIDES; side++)
-        rc = chunk_hash(l->changes->sides[side], l->changes->txn, p->of[side].data, index,
-                        &sizes[side], hashes[side]);
+        rc = identify_chunk(l, (enum tree_side)side, p->of[side].data, index, &sizes[side],
+                            hashes[side]);
     if (rc || memcmp(hashes[TREE_OLD], hashes[TREE_NEW], CHUNK_HASH_SIZE) == 0)
         return rc;
     r->bytes += quota_bytes(sizes[TREE_OLD]) - quota_bytes(sizes[TREE_NEW]);
