@@ -47,9 +47,10 @@ enum {
 
 /* paxfs backup FILE */
 enum {
-    BACKUP_CURRENT = 0, /* the backup is current */
-    BACKUP_FAILED = 1,  /* no backup was written */
-    BACKUP_BEHIND = 2,  /* no majority confirmed the backup, so it replaced no file */
+    BACKUP_CURRENT = 0,    /* the backup is current */
+    BACKUP_FAILED = 1,     /* no backup was written */
+    BACKUP_BEHIND = 2,     /* no majority confirmed the backup, so it replaced no file */
+    BACKUP_INCOMPLETE = 3, /* the backup lacks file data, so it replaced no file */
 };
 
 /* paxfs backup run, paxfs backup prune */
@@ -64,9 +65,10 @@ enum {
     RESTORABLE_YES = 0,     /* every backup would restore */
     RESTORABLE_UNKNOWN = 1, /* the check could not run */
     RESTORABLE_NO = 2,      /* a backup would not restore */
+    RESTORABLE_PARTLY = 3,  /* every backup would restore, but one lacks file data */
 };
 
-/* paxfs backup ls, paxfs backup extract, paxfs restore, with --salvage */
+/* paxfs backup ls, paxfs backup extract, paxfs restore */
 enum {
     SALVAGE_COMPLETE = 0, /* nothing was lost */
     SALVAGE_FAILED = 1,   /* the command failed */

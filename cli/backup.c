@@ -37,6 +37,7 @@ static const char usage[] =
     "filesystem, and appears when the backup is complete. It replaces only an empty file, or an\n"
     "earlier backup that was made without --snapshot. If it is named like a subcommand, write\n"
     "./FILE. Without a majority, the command replaces nothing, and exits with 2.\n"
+    "If some file data has no good copy, it saves the rest, replaces nothing, and exits with 3.\n"
     "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
     "  --since OLDER    write only its difference from the snapshot OLDER\n"
     "  --strict         has no effect\n"
@@ -46,6 +47,7 @@ static const char usage[] =
     "Both accept a snapshot backup followed by incremental ones, from the oldest to the newest.\n"
     "  --salvage        read a damaged backup, list the losses, and exit with 3 if there are any\n"
     "verify unpacks such a chain, or all backups in DIR, and exits with 2 if one would not restore.\n"
+    "ls, extract and verify exit with 3 if the backup lacks data of the files in question.\n"
     "See also paxfs restore, and for scheduled backups paxfs backup run --help.\n";
 
 static int tell_of_snapshot(FILE *out, const struct backup_source *from,
@@ -59,7 +61,7 @@ static int tell_of_snapshot(FILE *out, const struct backup_source *from,
     if (!admin_get_bool(&response->result, "behind", false))
         return BACKUP_CURRENT;
     complain("backup: warning: no majority confirmed that this host is up to date. The backup is "
-             "complete, but the name '%s' may belong to a newer snapshot by now; see %s",
+             "consistent, but the name '%s' may belong to a newer snapshot by now; see %s",
              from->snapshot, COMMAND("status"));
     return BACKUP_BEHIND;
 }
@@ -83,6 +85,21 @@ static int tell(FILE *out, const struct backup_source *from, const struct admin_
     return BACKUP_BEHIND;
 }
 
+static bool lacks_data(const struct admin_response *response)
+{
+    return admin_get_u64(&response->result, "lost_chunks", 0) > 0;
+}
+
+static int tell_incomplete(const struct admin_response *response, const char *where)
+{
+    const uint64_t count = admin_get_u64(&response->result, "lost_chunks", 0);
+    complain("backup: %s is incomplete: it lacks %" PRIu64 " chunk%s of file data, of which no "
+             "reachable host has a good copy. Keep the earlier backups. %s names the files; "
+             "restore or delete them, or start the hosts that are down, then repeat the backup",
+             where, count, count == 1 ? "" : "s", COMMAND("status"));
+    return BACKUP_INCOMPLETE;
+}
+
 static int to_stdout(const struct backup_source *from)
 {
     struct admin_response response;
@@ -94,6 +111,8 @@ static int to_stdout(const struct backup_source *from)
         backup_stream(from, STDOUT_FILENO, "stdout", &response) < 0)
         return EXIT_FAILED;
     int code = tell(stderr, from, &response, "backup");
+    if (lacks_data(&response))
+        code = tell_incomplete(&response, "the output");
     admin_response_deinit(&response);
     return code;
 }
@@ -107,9 +126,12 @@ static int to_file(const struct backup_source *from, const char *file)
         return code;
     if (backup_stream(from, d.fd, file, &response) == 0) {
         bool is_behind = admin_get_bool(&response.result, "behind", false);
-        int rc = destination_commit(&d, is_behind);
+        bool is_incomplete = lacks_data(&response);
+        int rc = destination_commit(&d, is_behind, &is_incomplete);
         if (rc == 0)
-            code = tell(stdout, from, &response, file);
+            code = tell(stdout, from, &response, d.file);
+        if (rc == 0 && is_incomplete)
+            code = tell_incomplete(&response, d.file);
         else if (rc > 0)
             code = BACKUP_BEHIND;
         admin_response_deinit(&response);

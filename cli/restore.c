@@ -36,6 +36,7 @@ static const char usage[] =
     ",\n                            and do not start the daemon\n"
     "  --salvage                 restore the undamaged files of a damaged backup, list the\n"
     "                            losses, and exit with 3 if there are any\n"
+    "If the backup lacks file data, the command lists those files, and exits with 3.\n"
     "Add more hosts afterwards with paxfs member add and paxfs join.\n";
 
 static void tell(const struct restored *r, const char *dir)

@@ -57,7 +57,7 @@ static int has_bytes(struct store *s, const struct entry *e, const uint8_t *byte
     struct chunk_view view;
     int rc = chunk_read(s, s->txn, e->data, e->index, &view);
     if (rc || view.size != size)
-        return rc;
+        return view.loss == CHUNK_NOT_LOST ? rc : 0;
     chunk_view_copy(&view, size, s->scratch->bytes);
     return memcmp(s->scratch->bytes, bytes, size) == 0;
 }

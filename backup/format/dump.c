@@ -100,7 +100,7 @@ static int write_tables(struct dump *d, const struct backup_header *h)
 }
 
 int dump_write(const struct view *v, int fd, const struct backup_header *h,
-               const struct backup_patience *patience, uint64_t *size)
+               const struct backup_patience *patience, uint64_t *size, uint64_t *lost_chunks)
 {
     struct dump *d = calloc(1, sizeof *d);
     if (!d)
@@ -112,8 +112,13 @@ int dump_write(const struct view *v, int fd, const struct backup_header *h,
     d->patience = patience;
     d->writer.sink = (struct framing_sink){put, d};
     int rc = write_tables(d, h);
+    uint64_t lost = 0;
     if (rc == 0)
-        rc = audit_after_export(v, patience->is_cancelled);
+        rc = audit_after_export(v, patience->is_cancelled, &lost);
+    if (lost_chunks)
+        *lost_chunks = lost;
+    else if (rc == 0 && lost > 0)
+        rc = -EBADMSG;
     if (rc == 0)
         rc = framing_write_end(&d->writer);
     *size = d->size;

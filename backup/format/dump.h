@@ -9,8 +9,10 @@
 #include "fs/store/maintenance/backup.h"
 
 /* Writes the state @v to @fd, which does not block, and sets *@size. The backup gets its end only
- * if the state passes audit_after_export(). Returns 0; -EBADMSG; or an error of backup_put(). */
+ * if the state passes audit_after_export(). Lost chunks are written as they are, and counted in
+ * *@lost_chunks; if that is nullptr, they are refused with -EBADMSG. Returns 0; -EBADMSG; or an
+ * error of backup_put(). */
 int dump_write(const struct view *v, int fd, const struct backup_header *h,
-               const struct backup_patience *patience, uint64_t *size);
+               const struct backup_patience *patience, uint64_t *size, uint64_t *lost_chunks);
 
 #endif

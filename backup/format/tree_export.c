@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
 
@@ -37,6 +38,12 @@ void tree_export_init(struct tree_export *e, struct store *s, uint64_t cluster_i
     identify(&e->header.snapshot, snapshot);
     if (base)
         identify(&e->header.base, base);
+}
+
+void tree_export_deinit(struct tree_export *e)
+{
+    lost_chunks_deinit(&e->base_lacks);
+    lost_chunks_deinit(&e->lost);
 }
 
 static const struct store *source_of(const struct tree_export *e)
@@ -79,10 +86,20 @@ static bool has_same_fields(const struct inode_pair *p)
 
 /* ---- steps: each writes at most one record besides TREE_INODE, or ends its phase with -ENOENT */
 
+static int next_inode(struct tree_export *e)
+{
+    const struct lost_chunk *lacked =
+        lost_chunks_seek(&e->base_lacks, (struct lost_chunk){e->pair.ino + 1, 0});
+    int rc = tree_changes_next_inode(&e->changes, &e->pair);
+    if (lacked && (rc == -ENOENT || (rc == 0 && lacked->file < e->pair.ino)))
+        return tree_changes_read_inode(&e->changes, lacked->file, &e->pair);
+    return rc;
+}
+
 static int step_inode(struct tree_export *e)
 {
     const struct inode_pair *p = &e->pair;
-    int rc = tree_changes_next_inode(&e->changes, &e->pair);
+    int rc = next_inode(e);
     if (rc == -ENOENT) {
         write_u8(&e->out, TREE_END);
         e->phase = EXPORT_DONE;
@@ -138,19 +155,55 @@ static int step_xattr(struct tree_export *e)
     return 0;
 }
 
-static int step_chunk(struct tree_export *e)
+/* Raises e->index to the next chunk that may have changed, or that the base lacks. */
+static int next_chunk(struct tree_export *e)
 {
-    const struct inode *inode = &e->pair.of[TREE_NEW];
-    int rc = tree_changes_next_chunk(&e->changes, &e->pair, &e->index);
+    const struct lost_chunk *lacked =
+        lost_chunks_seek(&e->base_lacks, (struct lost_chunk){e->pair.ino, e->index});
+    uint64_t index = e->index;
+    int rc = tree_changes_next_chunk(&e->changes, &e->pair, &index);
+    if (lacked && lacked->file == e->pair.ino &&
+        (rc == -ENOENT || (rc == 0 && lacked->index < index))) {
+        index = lacked->index;
+        rc = 0;
+    }
+    if (rc == 0)
+        e->index = index;
+    return rc;
+}
+
+/* Another backup of the base may have the unchanged chunk, so only a changed one replaces it. */
+static int write_lost(struct tree_export *e, bool is_changed)
+{
+    size_t size = 0;
+    int rc = lost_chunks_add(&e->lost, (struct lost_chunk){e->pair.ino, e->index});
+    if (rc == 0 && e->header.level < LEVEL_LOST_CHUNKS)
+        rc = -ENODATA;
+    if (rc == 0 && is_changed)
+        rc = chunk_size(source_of(e), e->changes.txn, e->pair.of[TREE_NEW].data, e->index, &size);
     if (rc)
         return rc;
-    uint64_t index = e->index++;
-    rc = tree_changes_compare_chunk(&e->changes, &e->pair, index);
-    if (rc <= 0)
+    begin_record(e, TREE_CHUNK_LOST);
+    write_u64(&e->out, e->index);
+    write_u32(&e->out, (uint32_t)size);
+    return 0;
+}
+
+static int write_chunk(struct tree_export *e)
+{
+    const struct inode *inode = &e->pair.of[TREE_NEW];
+    const uint64_t index = e->index;
+    int rc = tree_changes_compare_chunk(&e->changes, &e->pair, index);
+    const bool is_changed = rc > 0;
+    if (rc < 0 ||
+        (!is_changed && !lost_chunks_has(&e->base_lacks, (struct lost_chunk){e->pair.ino, index})))
         return rc;
     struct chunk_view view;
     prefetch_read(e->changes.live, e->changes.txn, inode->data, index, index);
     rc = chunk_read(source_of(e), e->changes.txn, inode->data, index, &view);
+    if (rc == -EBADMSG &&
+        (view.loss == CHUNK_HAS_NO_COPY || (view.loss == CHUNK_AWAITS_REPAIR && e->gives_up)))
+        return write_lost(e, is_changed);
     if (rc)
         return rc;
     begin_record(e, TREE_CHUNK);
@@ -161,6 +214,18 @@ static int step_chunk(struct tree_export *e)
     return 0;
 }
 
+/* A corrupt record of a chunk can be repaired like its data, but not left out. */
+static int step_chunk(struct tree_export *e)
+{
+    int rc = next_chunk(e);
+    if (rc == 0)
+        rc = write_chunk(e);
+    e->awaits_repair = rc == -EBADMSG && !e->gives_up;
+    e->gives_up = false;
+    e->index += rc == 0;
+    return e->awaits_repair ? 0 : rc;
+}
+
 static int step_check(struct tree_export *e)
 {
     const struct inode *inode = &e->pair.of[TREE_NEW];
@@ -168,8 +233,9 @@ static int step_check(struct tree_export *e)
         return -ENOENT;
     bool is_only_read = e->records == 1 && e->pair.has[TREE_OLD] &&
                         e->pair.of[TREE_OLD].slot == inode->slot; /* the atime has changed */
-    bool is_summed = e->sum.db == DB_COUNT;
-    if (!is_summed && !is_only_read && e->sum.count < e->sum_base + SUM_PER_RECORD * e->records) {
+    bool is_summed = e->sum.db == DB_COUNT && !e->sum.is_unknown;
+    if (e->sum.db != DB_COUNT && !is_only_read &&
+        e->sum.count < e->sum_base + SUM_PER_RECORD * e->records) {
         e->changes.visited++;
         return tree_sum_step(&e->sum, source_of(e), e->changes.txn, inode);
     }
@@ -208,8 +274,9 @@ static int fill_block(struct tree_export *e, struct store_reader *r)
     if (rc)
         return rc;
     rc = tree_changes_begin(&e->changes, r);
+    e->awaits_repair = false;
     for (uint64_t i = 0; rc == 0 && i < e->steps_max && e->phase != EXPORT_DONE &&
-                         e->out.room - e->out.size >= TREE_RECORD_SIZE_MAX;
+                         !e->awaits_repair && e->out.room - e->out.size >= TREE_RECORD_SIZE_MAX;
          i++)
         rc = step(e);
     tree_changes_end(&e->changes);

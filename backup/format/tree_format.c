@@ -76,18 +76,26 @@ enum tree_record tree_record_skip(struct cursor *c)
         tree_inode_decode(c, &inode);
     if (kind == TREE_XATTR || kind == TREE_CHUNK)
         (void)cursor_bytes(c, cursor_u32(c));
+    if (kind == TREE_CHUNK_LOST)
+        (void)cursor_bytes(c, 8 + 4);
     if (kind == TREE_CHECK) {
         uint8_t fields = cursor_u8(c);
         (void)cursor_bytes(c, 8u + (fields & TREE_CHECK_SUM ? 8u : 0u) +
                                   (fields & TREE_CHECK_BLOCKS ? 8u : 0u));
     }
-    return c->failed || kind > TREE_CHECK ? TREE_MALFORMED : (enum tree_record)kind;
+    return c->failed || kind > TREE_CHUNK_LOST ? TREE_MALFORMED : (enum tree_record)kind;
 }
 
 uint64_t tree_record_ino(struct cursor record)
 {
     if (cursor_u8(&record) == TREE_INODE)
         (void)cursor_u8(&record);
+    return cursor_u64(&record);
+}
+
+uint64_t tree_record_index(struct cursor record)
+{
+    (void)cursor_u8(&record);
     return cursor_u64(&record);
 }
 
@@ -168,7 +176,8 @@ static int add_chunk(struct tree_sum *sum, const struct store *s, MDB_txn *txn,
         rc = chunk_hash(s, txn, inode->data, sum->index, &size, hash);
     if (rc == 0)
         sum->value += XXH3_64bits_withSeed(hash, sizeof hash, sum->index++);
-    return rc;
+    sum->is_unknown = rc == -EBADMSG;
+    return sum->is_unknown ? -ENOENT : rc;
 }
 
 int tree_sum_step(struct tree_sum *sum, const struct store *s, MDB_txn *txn,

@@ -29,6 +29,9 @@ enum tree_record {
     TREE_XATTR_GONE = 6,
     TREE_CHUNK = 7,
     TREE_CHECK = 8, /* the last record of the inode */
+    /* A chunk without a good copy. With the size 0, it only repeats that the chain may lack an
+     * unchanged chunk, so that each backup lists all data that it lacks. */
+    TREE_CHUNK_LOST = 9,
 };
 
 /* The optional fields of TREE_CHECK. */
@@ -58,6 +61,9 @@ enum tree_record tree_record_skip(struct cursor *c);
 /* Returns the inode number in a TREE_INODE or TREE_INODE_GONE. */
 uint64_t tree_record_ino(struct cursor record);
 
+/* Returns the index in a TREE_CHUNK_LOST. */
+uint64_t tree_record_index(struct cursor record);
+
 /* The fields of TREE_INODE. */
 void tree_inode_encode(const struct inode *inode, struct writer *to);
 void tree_inode_decode(struct cursor *from, struct inode *inode);
@@ -66,7 +72,8 @@ void tree_inode_decode(struct cursor *from, struct inode *inode);
  * store without the help of the index, so it reveals a change that a backup has missed. */
 struct tree_sum {
     uint64_t value, count;
-    enum db db; /* DB_COUNT: the sum is complete */
+    enum db db;      /* DB_COUNT: the sum is complete */
+    bool is_unknown; /* a chunk has no hash, so `value` means nothing */
     struct history_key key;
     uint64_t index;
 };

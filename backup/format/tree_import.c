@@ -7,6 +7,7 @@
 #include "backup/format/chunk_import.h"
 #include "base/disk.h"
 #include "base/hash.h"
+#include "base/level.h"
 #include "fs/store/acl.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
@@ -142,19 +143,38 @@ static int remove_chunks(struct tree_import *i, uint64_t first, uint64_t last)
     return chunk_remove(i->s, i->inode.data, &range, all, &i->inode.attr.blocks);
 }
 
+static bool has_place_for(const struct fs_attr *a, uint64_t index, size_t size)
+{
+    return index <= CHUNK_INDEX_MAX && size <= CHUNK_SIZE &&
+           (S_ISREG(a->mode) || S_ISLNK(a->mode)) &&
+           (size == 0 || index * CHUNK_SIZE + size <= a->size);
+}
+
 static int take_chunk(struct tree_import *i, struct cursor *c)
 {
     struct fs_attr *a = &i->inode.attr;
     uint64_t index = cursor_u64(c);
     size_t size = cursor_u32(c);
     const uint8_t *bytes = cursor_bytes(c, size);
-    if (c->failed || index > CHUNK_INDEX_MAX || size > CHUNK_SIZE ||
-        (!S_ISREG(a->mode) && !S_ISLNK(a->mode)) ||
-        (size > 0 && index * CHUNK_SIZE + size > a->size) ||
+    if (c->failed || !has_place_for(a, index, size) ||
         (S_ISLNK(a->mode) && memchr(bytes, '\0', size)))
         return refuse(i, malformed);
     int rc = remove_chunks(i, index, index);
     return rc ? rc : chunk_import(i->s, i->inode.data, index, bytes, size, &a->blocks);
+}
+
+static int take_chunk_lost(struct tree_import *i, struct cursor *c)
+{
+    struct fs_attr *a = &i->inode.attr;
+    uint64_t index = cursor_u64(c);
+    size_t size = cursor_u32(c);
+    if (c->failed || !has_place_for(a, index, size) || i->s->membership.level < LEVEL_LOST_CHUNKS)
+        return refuse(i, malformed);
+    i->is_incomplete = true;
+    if (size == 0)
+        return 0;
+    int rc = remove_chunks(i, index, index);
+    return rc ? rc : chunk_write_lost(i->s, i->inode.data, index * CHUNK_SIZE, size, &a->blocks);
 }
 
 /* ---- inodes ---- */
@@ -226,7 +246,10 @@ static int check_sum(struct tree_import *i, uint64_t expected)
     tree_sum_start(&sum, i->ino);
     while (rc == 0 && sum.db != DB_COUNT)
         rc = tree_sum_step(&sum, i->s, i->s->txn, &i->inode);
-    return rc || sum.value == expected ? rc : refuse(i, "a restored file has a wrong checksum");
+    i->is_summed = !sum.is_unknown;
+    return rc || sum.is_unknown || sum.value == expected
+               ? rc
+               : refuse(i, "a restored file has a wrong checksum");
 }
 
 static int take_check(struct tree_import *i, struct cursor *c)
@@ -242,6 +265,7 @@ static int take_check(struct tree_import *i, struct cursor *c)
         return refuse(i, "a restored file has the wrong extended attributes");
     if (blocks != inode->attr.blocks)
         return refuse(i, "a restored file has the wrong number of blocks");
+    i->is_summed = false;
     int rc = check_size(i);
     if (rc == 0 && (fields & TREE_CHECK_SUM))
         rc = check_sum(i, sum);
@@ -296,7 +320,7 @@ static int take_record(struct tree_import *i, struct cursor *c)
     static int (*const takers[])(struct tree_import *i, struct cursor *c) = {
         [TREE_END] = take_end,     [TREE_INODE] = take_inode, [TREE_INODE_GONE] = take_inode_gone,
         [TREE_ENTRY] = take_entry, [TREE_XATTR] = take_xattr, [TREE_XATTR_GONE] = take_xattr_gone,
-        [TREE_CHUNK] = take_chunk, [TREE_CHECK] = take_check,
+        [TREE_CHUNK] = take_chunk, [TREE_CHECK] = take_check, [TREE_CHUNK_LOST] = take_chunk_lost,
     };
     uint8_t kind = cursor_u8(c);
     if (i->is_at_end || kind == 0 || kind >= ARRAY_COUNT(takers) ||

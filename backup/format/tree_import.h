@@ -17,8 +17,10 @@ struct tree_import {
     bool is_at_end;      /* of the current backup */
     const char *problem; /* after -EILSEQ */
     uint64_t ino;        /* of the latest record; 0: the problem concerns no single inode */
+    bool is_incomplete;  /* the current backup has a TREE_CHUNK_LOST */
 
     bool is_in_inode; /* between TREE_INODE and TREE_CHECK */
+    bool is_summed;   /* the latest TREE_CHECK has proved that its inode is correct */
     struct inode inode;
     /* A sum of hashes: each entry adds the link that it provides, and each inode subtracts the
      * links that it counts. */

@@ -191,6 +191,7 @@ void chain_close(struct chain *c)
         close(c->files[i].fd);
     free(c->files);
     salvage_losses_deinit(&c->losses);
+    lost_chunks_deinit(&c->lost);
     *c = (struct chain){.count = 0};
 }
 
@@ -298,23 +299,35 @@ static int read_file(struct pass *p, const struct chain_file *f)
     return rc;
 }
 
-static bool is_last_block(const uint8_t *records, size_t size)
+/* A pass over the records that does not apply them. */
+struct survey {
+    struct lost_chunks *lost;
+    uint64_t ino;
+    enum tree_record last;
+};
+
+static int survey_block(struct survey *s, const uint8_t *records, size_t size)
 {
     struct cursor c = cursor_of(records, size);
-    enum tree_record kind;
-    do
-        kind = tree_record_skip(&c);
-    while (kind != TREE_MALFORMED && c.left > 0);
-    return kind == TREE_END;
+    int rc = 0;
+    do {
+        const struct cursor record = c;
+        s->last = tree_record_skip(&c);
+        if (s->last == TREE_INODE)
+            s->ino = tree_record_ino(record);
+        if (s->last == TREE_CHUNK_LOST && s->lost)
+            rc = lost_chunks_add(s->lost, (struct lost_chunk){s->ino, tree_record_index(record)});
+    } while (rc == 0 && s->last != TREE_MALFORMED && c.left > 0);
+    return rc;
 }
 
-int chain_file_is_complete(int fd, struct tree_header *h)
+int chain_file_is_intact(int fd, struct tree_header *h, struct lost_chunks *lost)
 {
     char error[128];
     uint8_t header[TREE_HEADER_SIZE];
     uint64_t checksum;
     size_t size;
-    bool is_at_end = false;
+    struct survey survey = {.lost = lost};
     struct pass p = {.message = {error, sizeof error}, .header = h};
     if (read_exactly(fd, header, sizeof header, p.message) ||
         !tree_header_decode(header, h, &checksum))
@@ -322,12 +335,12 @@ int chain_file_is_complete(int fd, struct tree_header *h)
     p.records = malloc(TREE_BLOCK_SIZE_MAX);
     if (!p.records)
         return -ENOMEM;
-    int rc;
-    while ((rc = read_block(&p, fd, &checksum, &size)) == 0 && size > 0)
-        is_at_end = is_last_block(p.records, size);
+    int rc = 0;
+    while (rc == 0 && (rc = read_block(&p, fd, &checksum, &size)) == 0 && size > 0)
+        rc = survey_block(&survey, p.records, size);
     free(p.records);
     free(p.frames);
-    return rc == 0 && is_at_end;
+    return rc == -ENOMEM ? rc : rc == 0 && survey.last == TREE_END;
 }
 
 static int read_files(struct pass *p, struct chain *c)
@@ -344,6 +357,7 @@ static int read_files(struct pass *p, struct chain *c)
         c->current = c->files[i].name;
         if (p->store || c->files[i].size)
             rc = read_file(p, &c->files[i]);
+        c->files[i].is_incomplete = p->import.is_incomplete;
         free(p->frames);
         p->frames = NULL;
     }

@@ -7,6 +7,7 @@
 #ifndef BACKUP_CHAIN_H
 #define BACKUP_CHAIN_H
 
+#include "backup/format/lost_chunks.h"
 #include "backup/format/tree_format.h"
 #include "backup/salvage/losses.h"
 
@@ -15,7 +16,8 @@ struct chain_file {
     int fd;
     uint64_t size; /* 0: it is not a regular file */
     struct tree_header header;
-    uint64_t checksum; /* of the header */
+    uint64_t checksum;  /* of the header */
+    bool is_incomplete; /* set when the chain is unpacked */
 };
 
 /* Start with zeroes. */
@@ -30,6 +32,7 @@ struct chain {
     /* If this is set, chain_add() only opens the files (backup/read/chain_salvage.h). */
     bool salvages;
     struct salvage_losses losses;
+    struct lost_chunks lost; /* of the unpacked files; see backup/read/incomplete.h */
 };
 
 /* @total: the size of all files; 0: unknown. */
@@ -44,8 +47,9 @@ bool chain_is_file(const char *name);
 void chain_close(struct chain *c);
 
 /* Reads @fd to its end. Returns 1 and sets @h if it is a snapshot backup that is neither truncated
- * nor damaged; otherwise 0 or -ENOMEM. */
-int chain_file_is_complete(int fd, struct tree_header *h);
+ * nor damaged; otherwise 0 or -ENOMEM. Adds the chunks that the backup lacks to @lost, unless that
+ * is nullptr. */
+int chain_file_is_intact(int fd, struct tree_header *h, struct lost_chunks *lost);
 
 /* These need `has_snapshots`. @progress may be NULL. */
 

@@ -224,6 +224,8 @@ static bool enter(void *extractor, struct walk_entry *e)
         e->fd = x->to;
         return true;
     }
+    if (lost_chunks_has_file(x->out->lost, e->attr.ino))
+        return false;
     if (S_ISDIR(e->attr.mode))
         rc = create_directory(e, dir);
     else if (S_ISREG(e->attr.mode) && e->attr.nlink == 1)

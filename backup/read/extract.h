@@ -4,9 +4,11 @@
 #ifndef BACKUP_EXTRACT_H
 #define BACKUP_EXTRACT_H
 
+#include "backup/format/lost_chunks.h"
 #include "fs/store/store.h"
 
 struct extraction {
+    const struct lost_chunks *lost; /* their files are left out, and the caller reports them */
     /* Called for each file that is not extracted exactly. The other files are still extracted. */
     void (*on_error)(const char *path, const char *action, int error);
     void (*on_progress)(const char *step, uint64_t bytes, uint64_t total);

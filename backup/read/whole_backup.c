@@ -8,6 +8,7 @@
 
 #include "backup/format/framing_reader.h"
 #include "base/level.h"
+#include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/loader.h"
 #include "migrate/backup/old_whole.h"
 #include "migrate/old_formats.h"
@@ -93,6 +94,8 @@ int whole_backup_read(struct whole_backup *b, char *error, size_t error_size)
     int rc = read_header(b, header, &problem);
     if (problem)
         snprintf(error, error_size, "%s", problem);
+    if (rc == 0 && b->import && b->header.level >= LEVEL_LOST_CHUNKS)
+        store_import_accept_corrupt_data(b->import);
     if (rc == 0 && old_format_has(b->header.level, PART_FRAMES))
         return read_frames(b, header, error, error_size);
     if (rc == 0)

@@ -1,4 +1,5 @@
-/* backup/salvage/losses.h: the list of everything that a salvage has not recovered exactly. */
+/* backup/salvage/losses.h: the list of everything that a salvage has not recovered exactly, or that
+ * an incomplete backup lacks. */
 #ifndef BACKUP_LOSSES_H
 #define BACKUP_LOSSES_H
 
@@ -8,6 +9,7 @@ enum salvage_loss_kind {
     /* These concern the whole backup, and have the path "". */
     SALVAGE_LOST_SNAPSHOTS, /* and quotas */
     SALVAGE_LOST_ENTRIES,   /* of unknown directories */
+    SALVAGE_LOST_HISTORY,   /* data that only snapshots have */
     SALVAGE_UNPROVEN,       /* a part may be from another backup */
 
     SALVAGE_LOST_FILE,
@@ -15,6 +17,7 @@ enum salvage_loss_kind {
     SALVAGE_LOST_NAME,      /* the file is in lost+found, or has only its other names */
     SALVAGE_LOST_XATTRS,    /* the file was made private */
     SALVAGE_LOST_DIRECTORY, /* entries or attributes; the directory was made private */
+    SALVAGE_LOST_DATA,      /* the backup is incomplete, so a part of the file gives EIO */
 };
 
 struct salvage_loss {

@@ -207,7 +207,7 @@ static int take_contents(struct rebuild *b, enum tree_record kind, struct cursor
     ASSERT(n);
     b->is_in_gap = false;
     int rc = tree_import_record(&b->import, record);
-    if (rc == 0 && kind == TREE_CHECK && (record.at[1] & TREE_CHECK_SUM) && b->has_inode_record)
+    if (rc == 0 && kind == TREE_CHECK && b->import.is_summed && b->has_inode_record)
         n->mark = MARK_NONE;
     if (rc != -EILSEQ)
         return rc;

@@ -6,7 +6,9 @@
 #include "backup/salvage/frame_scan.h"
 #include "backup/salvage/live_files.h"
 #include "backup/salvage/prune.h"
+#include "base/level.h"
 #include "fs/store/maintenance/backup.h"
+#include "fs/store/maintenance/import.h"
 #include "migrate/backup/block_scan.h"
 #include "migrate/backup/old_whole.h"
 #include "migrate/backup/page_scan.h"
@@ -202,6 +204,8 @@ static int salvage_store(struct salvage *s, const struct salvage_source *source)
         store_import_abort(import);
         return rc ? rc : finish(s);
     }
+    if (source->header.level >= LEVEL_LOST_CHUNKS)
+        store_import_accept_corrupt_data(import);
     rc = store_import_finish(import, 0);
     return rc ? rc : store_import_install(s->store, import, NULL, NULL);
 }

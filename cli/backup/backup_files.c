@@ -142,6 +142,7 @@ static int selection_open(struct selection *s, char **words, int count, bool has
 
 struct listing {
     struct store_reader *reader;
+    const struct lost_chunks *lost;
     bool is_recursive;
     int rc;
 };
@@ -172,7 +173,7 @@ static int print_target(struct store_reader *reader, uint64_t ino)
     return 0;
 }
 
-static int print_entry(struct store_reader *reader, const struct walk_entry *e)
+static int print_entry(const struct listing *l, const struct walk_entry *e)
 {
     char mode[11], when[32] = "?";
     struct tm tm;
@@ -183,7 +184,8 @@ static int print_entry(struct store_reader *reader, const struct walk_entry *e)
            mode_text(e->attr.mode, mode), e->attr.nlink, e->attr.uid, e->attr.gid, e->attr.size,
            when);
     escape_print(stdout, e->path, ESCAPE_ARROW);
-    int rc = S_ISLNK(e->attr.mode) ? print_target(reader, e->attr.ino) : 0;
+    bool has_target = S_ISLNK(e->attr.mode) && !lost_chunks_has_file(l->lost, e->attr.ino);
+    int rc = has_target ? print_target(l->reader, e->attr.ino) : 0;
     putchar('\n');
     return rc;
 }
@@ -193,7 +195,7 @@ static bool list_entry(void *listing, struct walk_entry *e)
     struct listing *l = listing;
     bool is_dir = S_ISDIR(e->attr.mode);
     if (l->rc == 0 && (e->depth > 0 || !is_dir))
-        l->rc = print_entry(l->reader, e);
+        l->rc = print_entry(l, e);
     return is_dir && (e->depth == 0 || l->is_recursive);
 }
 
@@ -202,7 +204,7 @@ int backup_files_list(char **words, int count, bool is_recursive, bool salvages)
     struct selection s;
     if (selection_open(&s, words, count, false, salvages) < 0)
         return EXIT_FAILED;
-    struct listing l = {.reader = s.reader, .is_recursive = is_recursive};
+    struct listing l = {.reader = s.reader, .lost = &s.chain.lost, .is_recursive = is_recursive};
     int rc = walk_tree(s.reader, &s.attr, s.found, &(struct walk_visitor){&l, list_entry, NULL});
     if (rc == 0)
         rc = l.rc;
@@ -235,7 +237,8 @@ static void complain_of_file(const char *path, const char *action, int error)
 int backup_files_extract(char **words, int count, const char *to, bool salvages)
 {
     struct selection s;
-    struct extraction x = {.on_error = complain_of_file, .on_progress = progress_update};
+    struct extraction x = {
+        .lost = &s.chain.lost, .on_error = complain_of_file, .on_progress = progress_update};
     if (selection_open(&s, words, count, true, salvages) < 0)
         return EXIT_FAILED;
     int rc = extract_tree(s.reader, &s.attr, s.found, to, &x);

@@ -20,7 +20,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "rpc/admin.h"
 
-enum result { RESULT_PENDING, RESULT_OK, RESULT_FAILED, RESULT_SKIPPED };
+enum result { RESULT_PENDING, RESULT_OK, RESULT_INCOMPLETE, RESULT_FAILED, RESULT_SKIPPED };
 
 struct file {
     char *path;
@@ -60,6 +60,27 @@ static void set_result(struct file *f, enum result result, const char *error)
     snprintf(f->error, sizeof f->error, "%s", error);
 }
 
+/* Only the files of the last backup were unpacked, so only those can be named. */
+static void set_restorable(struct file *f, const struct chain *c, size_t index)
+{
+    const struct salvage_losses *losses = &c->losses;
+    const bool has_names = index + 1 == c->count && losses->count > 0;
+    if (f->result != RESULT_PENDING)
+        return;
+    f->result = c->files[index].is_incomplete || has_names ? RESULT_INCOMPLETE : RESULT_OK;
+    if (f->result == RESULT_OK)
+        return;
+    if (has_names && losses->of->kind == SALVAGE_LOST_HISTORY)
+        snprintf(f->error, sizeof f->error,
+                 "it lacks file data that only snapshots or deleted files have");
+    else
+        snprintf(f->error, sizeof f->error,
+                 "it lacks data of %.800s%s; paxfs backup ls lists such files, which need an "
+                 "earlier backup",
+                 has_names ? losses->of->path : "some files",
+                 has_names && losses->count > 1 ? " and other files" : "");
+}
+
 /* Marks either all files of @chain as restorable, or one as failed. */
 static int check_chain(struct files *all, struct file **chain, size_t count)
 {
@@ -69,7 +90,8 @@ static int check_chain(struct files *all, struct file **chain, size_t count)
     int rc = verify_chain(all->paths, count, NULL, progress_update, &v);
     progress_erase();
     for (size_t i = 0; rc == 0 && i < count; i++)
-        chain[i]->result = RESULT_OK;
+        set_restorable(chain[i], &v.chain, i);
+    chain_close(&v.chain);
     if (rc == -EBADMSG)
         set_result(chain[v.culprit], RESULT_FAILED, v.error);
     else if (rc)
@@ -186,7 +208,7 @@ static struct file *find_base(const struct files *all, const struct tree_header 
 {
     for (struct file *f = all->of; f < all->of + all->count; f++) {
         const struct tree_identity *id = &f->header.snapshot;
-        if ((f->result == RESULT_PENDING || f->result == RESULT_OK) &&
+        if (f->result != RESULT_FAILED && f->result != RESULT_SKIPPED &&
             f->header.cluster_id == h->cluster_id && id->slot == h->base.slot &&
             id->time_ns == h->base.time_ns && strcmp(id->name, h->base.name) == 0)
             return f;
@@ -233,8 +255,10 @@ static int check_directory(struct files *all, const char *dir)
 
 /* ---- output ---- */
 
-static const char *const result_names[] = {
-    [RESULT_OK] = "ok", [RESULT_FAILED] = "failed", [RESULT_SKIPPED] = "skipped"};
+static const char *const result_names[] = {[RESULT_OK] = "ok",
+                                           [RESULT_INCOMPLETE] = "incomplete",
+                                           [RESULT_FAILED] = "failed",
+                                           [RESULT_SKIPPED] = "skipped"};
 
 static int print_as_json(const struct files *all, bool is_restorable)
 {
@@ -254,17 +278,20 @@ static int print_as_json(const struct files *all, bool is_restorable)
 
 static int print_results(const struct files *all, bool as_json)
 {
-    bool is_restorable = true;
+    int code = RESTORABLE_YES;
     for (size_t i = 0; i < all->count; i++) {
         const struct file *f = &all->of[i];
-        is_restorable &= f->result != RESULT_FAILED;
+        if (f->result == RESULT_FAILED)
+            code = RESTORABLE_NO;
+        else if (f->result == RESULT_INCOMPLETE && code == RESTORABLE_YES)
+            code = RESTORABLE_PARTLY;
         if (!as_json)
             printf("%-7s %s%s%s\n", result_names[f->result], ESCAPED(f->path),
                    f->error[0] ? ": " : "", ESCAPED(f->error));
     }
-    if (as_json && print_as_json(all, is_restorable) < 0)
+    if (as_json && print_as_json(all, code == RESTORABLE_YES) < 0)
         return RESTORABLE_UNKNOWN;
-    return is_restorable ? RESTORABLE_YES : RESTORABLE_NO;
+    return code;
 }
 
 int backup_verify(char **words, int count, bool as_json)

@@ -178,6 +178,8 @@ int catalog_load(struct catalog *c, const struct backup_dir *d)
 
 void catalog_free(struct catalog *c)
 {
+    for (size_t i = 0; i < c->count; i++)
+        lost_chunks_deinit(&c->entries[i].lost);
     free(c->entries);
     free(c->unreadable);
 }
@@ -190,6 +192,14 @@ size_t catalog_count_lost(const struct catalog *c)
     return lost;
 }
 
+bool catalog_keeps_incomplete(const struct catalog *c)
+{
+    for (size_t i = 0; i < c->count; i++)
+        if (c->entries[i].is_kept && c->entries[i].lost.count > 0)
+            return true;
+    return false;
+}
+
 bool catalog_has_restorable(const struct catalog *c)
 {
     for (size_t i = 0; i < c->count; i++)
@@ -198,7 +208,8 @@ bool catalog_has_restorable(const struct catalog *c)
     return false;
 }
 
-int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned index)
+int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned index,
+                struct lost_chunks *lost)
 {
     struct backup_entry e = {.chain = chain, .index = index};
     if (chain > CHAIN_NUMBER_MAX) {
@@ -213,6 +224,8 @@ int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned in
         rc = disk_sync_dir(".");
     if (rc < 0)
         return backup_dir_fail(c->dir, "create", e.name, rc);
+    e.lost = *lost;
+    *lost = (struct lost_chunks){};
     c->entries[c->count++] = e;
     c->is_inventory_outdated = true;
     select_kept(c);
@@ -269,13 +282,14 @@ int catalog_scrub(struct catalog *c)
         }
         if (fd < 0)
             return backup_dir_fail(c->dir, "check", e->name, -errno);
-        int rc = chain_file_is_complete(fd, &header);
+        int rc = chain_file_is_intact(fd, &header, &e->lost);
         close(fd);
         if (rc < 0)
             return backup_dir_fail(c->dir, "check", e->name, rc);
         if (rc == 0)
             catalog_mark_damaged(c, e, "it is truncated, corrupt or unreadable; check the disk");
     }
+    select_kept(c);
     return 0;
 }
 
@@ -288,7 +302,7 @@ static int confirm_damage(const struct catalog *c, const struct backup_entry *e)
     int fd = open(e->name, READ_FLAGS);
     if (fd < 0)
         return backup_dir_fail(c->dir, "check", e->name, -errno);
-    int rc = chain_file_is_complete(fd, &header);
+    int rc = chain_file_is_intact(fd, &header, nullptr);
     close(fd);
     if (rc <= 0)
         return rc < 0 ? backup_dir_fail(c->dir, "check", e->name, rc) : 0;
@@ -334,6 +348,7 @@ int catalog_prune(struct catalog *c)
             continue;
         if (delete_file(c, e) < 0)
             return -1;
+        lost_chunks_deinit(&e->lost);
         memmove(e, e + 1, (--c->count - i) * sizeof *e);
         c->is_inventory_outdated = true;
     }

@@ -30,16 +30,19 @@ int catalog_load(struct catalog *c, const struct backup_dir *d);
 void catalog_free(struct catalog *c);
 /* Returns the number of kept backups that cannot be restored. */
 size_t catalog_count_lost(const struct catalog *c);
+bool catalog_keeps_incomplete(const struct catalog *c);
 bool catalog_has_restorable(const struct catalog *c);
 
-/* Gives the verified and synced file @from its final name, durably. */
-int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned index);
+/* Gives the verified and synced file @from its final name, durably. On success, the new entry takes
+ * over @lost. */
+int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned index,
+                struct lost_chunks *lost);
 
 /* Creates the empty file @mark durably, or prints why it cannot. */
 void catalog_create_mark(const struct catalog *c, const char *mark);
 /* In an unlocked directory, this neither prints nor stores anything. */
 void catalog_mark_damaged(struct catalog *c, struct backup_entry *e, const char *cause);
-/* Verifies the checksums of all files, and marks the damaged ones. */
+/* Verifies the checksums of all files, marks the damaged ones, and learns what they lack. */
 int catalog_scrub(struct catalog *c);
 /* Makes the next read of the file @name come from its disk instead of the page cache. */
 void catalog_drop_cache(const char *name);
@@ -47,7 +50,7 @@ void catalog_drop_cache(const char *name);
 /* Stops keeping the backups that cannot be restored. Fails if a damaged one looks good again. */
 int catalog_give_up_lost(struct catalog *c);
 /* Deletes the files that no kept backup needs, and their entries. Needs no free space. Call
- * catalog_scrub() first, or a damaged backup may displace a good one. */
+ * catalog_scrub() first, or a damaged or incomplete backup may displace a good one. */
 int catalog_prune(struct catalog *c);
 /* Brings the inventory up to date. */
 int catalog_save(struct catalog *c);

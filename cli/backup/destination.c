@@ -161,18 +161,21 @@ static bool is_same_snapshot(const struct tree_identity *a, const struct tree_id
 
 /* Returns 1 if the snapshot backup @file is durable and has the same snapshots as @new, -1 after
  * printing that it is damaged, and otherwise 0. */
-static int check_written(const char *file, const struct contents *new)
+static int check_written(const char *file, const struct contents *new, bool *is_incomplete)
 {
+    struct lost_chunks lost = {};
     struct tree_header h;
     int fd = new->kind == KIND_SNAPSHOT ? open(file, READ_FLAGS) : -1;
     if (fd < 0)
         return 0;
-    int complete = chain_file_is_complete(fd, &h);
-    bool is_same = complete > 0 && h.cluster_id == new->cluster_id &&
+    int intact = chain_file_is_intact(fd, &h, &lost);
+    *is_incomplete = lost.count > 0;
+    lost_chunks_deinit(&lost);
+    bool is_same = intact > 0 && h.cluster_id == new->cluster_id &&
                    is_same_snapshot(&h.snapshot, &new->tree.snapshot) &&
                    is_same_snapshot(&h.base, &new->tree.base) && fsync(fd) == 0;
     close(fd);
-    return complete == 0 ? fail_damaged(file) : is_same;
+    return intact == 0 ? fail_damaged(file) : is_same;
 }
 
 /* ---- the temporary file ---- */
@@ -292,8 +295,16 @@ static int publish(const struct destination *d, bool may_replace)
     return rename(d->temporary, d->file) < 0 ? -errno : 0;
 }
 
+static int publish_beside(struct destination *d, const struct contents *new)
+{
+    snprintf(d->other_name, sizeof d->other_name, "%s.incomplete-%" PRIu64, d->file, new->slot);
+    complain("backup: %s was not replaced, because the new backup is incomplete", d->file);
+    d->file = d->other_name;
+    return publish(d, false);
+}
+
 /* The sync comes first, so that little time passes between the check and the rename. */
-int destination_commit(struct destination *d, bool is_behind)
+int destination_commit(struct destination *d, bool is_behind, bool *is_incomplete)
 {
     struct contents old, new = {};
     int rc = fsync(d->fd) < 0 ? -errno : read_contents(d->fd, &new);
@@ -308,14 +319,16 @@ int destination_commit(struct destination *d, bool is_behind)
                  d->file, COMMAND("status"));
         return 1;
     }
-    int written = old.kind == KIND_SNAPSHOT ? check_written(d->file, &new) : 0;
-    if (written < 0)
+    bool was_incomplete = false;
+    int written = old.kind == KIND_SNAPSHOT ? check_written(d->file, &new, &was_incomplete) : 0;
+    if (written < 0 || (!written && check_replacement(d->file, &old, &new) < 0))
         return -1;
-    if (!written) {
-        if (check_replacement(d->file, &old, &new) < 0)
-            return -1;
+    if (written && !was_incomplete)
+        *is_incomplete = false;
+    else if (*is_incomplete && old.kind != KIND_ABSENT && old.kind != KIND_EMPTY)
+        rc = publish_beside(d, &new);
+    else
         rc = publish(d, old.kind != KIND_ABSENT);
-    }
     if (rc == 0)
         rc = disk_sync_dir(d->dir);
     return rc < 0 ? fail_to_write(d, rc) : 0;

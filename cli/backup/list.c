@@ -18,7 +18,16 @@ static const char *state_of(const struct backup_entry *e)
         return "missing";
     if (e->is_damaged)
         return "damaged";
-    return e->is_restorable ? "good" : "no-base";
+    if (!e->is_restorable)
+        return "no-base";
+    return e->lost.count > 0 ? "incomplete" : "good";
+}
+
+static int exit_code_of(const struct catalog *c)
+{
+    if (catalog_count_lost(c) > 0)
+        return RESTORABLE_NO;
+    return catalog_keeps_incomplete(c) ? RESTORABLE_PARTLY : RESTORABLE_YES;
 }
 
 static bool is_shown(const struct backup_entry *e)
@@ -30,7 +39,7 @@ static int print_as_json(const struct catalog *c)
 {
     struct buffer b = {0};
     pack_map(&b, 2);
-    pack_key_bool(&b, "restorable", catalog_count_lost(c) == 0);
+    pack_key_bool(&b, "restorable", exit_code_of(c) == RESTORABLE_YES);
     size_t backups = pack_begin(&b, "backups");
     for (const struct backup_entry *e = c->entries; e < c->entries + c->count; e++) {
         if (!is_shown(e))
@@ -89,7 +98,7 @@ int backup_list(const char *path, bool as_json)
         rc = print_as_json(&c);
     else if (rc == 0)
         print_as_table(&c);
-    int code = catalog_count_lost(&c) > 0 ? RESTORABLE_NO : RESTORABLE_YES;
+    int code = exit_code_of(&c);
     catalog_free(&c);
     return rc < 0 ? RESTORABLE_UNKNOWN : code;
 }

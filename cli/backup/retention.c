@@ -75,13 +75,22 @@ static uint64_t period_of(enum retention_rule rule, const struct backup_entry *a
     }
 }
 
+enum quality { QUALITY_LOST, QUALITY_INCOMPLETE, QUALITY_GOOD, QUALITIES };
+
+static enum quality quality_of(const struct backup_entry *e)
+{
+    if (!e->is_restorable)
+        return QUALITY_LOST;
+    return e->lost.count > 0 ? QUALITY_INCOMPLETE : QUALITY_GOOD;
+}
+
 static void apply_rule(enum retention_rule rule, uint64_t keep, struct backup_entry *all,
-                       size_t count, bool needs_restorable)
+                       size_t count, enum quality least)
 {
     uint64_t previous = UINT64_MAX;
     for (size_t i = count; i-- > 0 && keep > 0;) {
         uint64_t period = period_of(rule, all, i);
-        if (period == previous || (needs_restorable && !all[i].is_restorable))
+        if (period == previous || quality_of(&all[i]) < least)
             continue;
         all[i].is_kept = true;
         previous = period;
@@ -97,6 +106,17 @@ static bool continues(const struct backup_entry *e, const struct backup_entry *p
            e->header.base.time_ns == previous->header.snapshot.time_ns;
 }
 
+/* Keeps the last of the first @count backups that does not lack data of @file. */
+static void keep_intact(struct backup_entry *all, size_t count, uint64_t file)
+{
+    while (count-- > 0) {
+        if (all[count].is_restorable && !lost_chunks_has_file(&all[count].lost, file)) {
+            all[count].is_kept = true;
+            return;
+        }
+    }
+}
+
 void retention_select(const struct retention *r, struct backup_entry *all, size_t count)
 {
     const struct backup_entry *previous = NULL;
@@ -108,10 +128,12 @@ void retention_select(const struct retention *r, struct backup_entry *all, size_
         if (!e->is_missing) /* in an old directory, another file may have its number */
             previous = e;
     }
-    for (enum retention_rule rule = RETENTION_LAST; rule < RETENTION_RULES; rule++) {
-        apply_rule(rule, r->keep[rule], all, count, false);
-        apply_rule(rule, r->keep[rule], all, count, true);
-    }
+    for (enum retention_rule rule = RETENTION_LAST; rule < RETENTION_RULES; rule++)
+        for (enum quality least = QUALITY_LOST; least < QUALITIES; least++)
+            apply_rule(rule, r->keep[rule], all, count, least);
+    for (size_t i = count; i-- > 1;)
+        for (size_t k = 0; all[i].is_kept && k < all[i].lost.count; k++)
+            keep_intact(all, i, all[i].lost.of[k].file);
     for (size_t i = count; i-- > 1;)
         all[i - 1].is_kept |= all[i].is_kept && all[i].chain == all[i - 1].chain;
 }

@@ -6,6 +6,7 @@
 #ifndef CLI_BACKUP_RETENTION_H
 #define CLI_BACKUP_RETENTION_H
 
+#include "backup/format/lost_chunks.h"
 #include "backup/format/tree_format.h"
 
 enum retention_rule {
@@ -30,7 +31,8 @@ struct backup_entry {
     struct tree_header header; /* if it is unreadable, only the snapshot's time is set */
     uint64_t bytes;
     bool is_damaged;
-    bool is_missing; /* only the inventory has it */
+    bool is_missing;         /* only the inventory has it */
+    struct lost_chunks lost; /* known once the file has been read */
     /* Set by retention_select(). */
     bool is_restorable; /* no file that it needs is missing or known to be damaged */
     bool is_kept;
@@ -43,7 +45,9 @@ const char *retention_format(const struct retention *r, char out[RETENTION_TEXT_
 bool retention_halve(struct retention *r);
 
 /* @all is sorted by chain and index. A backup that cannot be restored is kept as long as a good one
- * would be, because it can be salvaged, but it never displaces a good one. */
+ * would be, because it can be salvaged, but it never displaces a good one. Neither does an
+ * incomplete backup. For each file that a kept backup lacks, the last earlier backup that does not
+ * lack that file is kept too, even if it is incomplete itself. */
 void retention_select(const struct retention *r, struct backup_entry *all, size_t count);
 
 #endif

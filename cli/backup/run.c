@@ -20,6 +20,7 @@
 #include "cli/backup/full_disk.h"
 #include "cli/backup/known_losses.h"
 #include "cli/backup/outside.h"
+#include "cli/backup/salvage_report.h"
 #include "cli/backup/verify.h"
 #include "cli/common/progress.h"
 #include "cli/common/snapshot_pair.h"
@@ -36,8 +37,11 @@ struct run {
     char snapshot[TREE_SNAPSHOT_NAME_MAX + 1];
     char file[FILE_SIZE];
     uint64_t bytes;
-    bool has_losses;   /* including those that an earlier run has reported */
-    const char *cause; /* for paxfs status, if the current step fails */
+    uint64_t lost_chunks; /* as the daemon has counted them */
+    struct verification found;
+    bool is_incomplete; /* the new backup */
+    bool has_losses;    /* including those that an earlier run has reported */
+    const char *cause;  /* for paxfs status, if the current step fails */
     /* Set by clean_up(). */
     uint64_t cluster_slot;
     struct tree_identity
@@ -180,6 +184,7 @@ static int fetch(struct run *r, int fd)
     if (rc < 0)
         return disk_space_ran_out(rc) ? rc : -1;
     r->bytes = admin_get_u64(&response.result, "bytes", 0);
+    r->lost_chunks = admin_get_u64(&response.result, "lost_chunks", 0);
     admin_response_deinit(&response);
     rc = disk_sync(fd, r->file);
     return rc < 0 ? backup_dir_fail(r->dir, "write", r->file, rc) : 0;
@@ -203,7 +208,7 @@ static int write_file(struct run *r)
 static int verify(struct run *r)
 {
     const char *names[BACKUP_CHAIN_MAX], *scratch = getenv("TMPDIR");
-    struct verification found;
+    struct verification *found = &r->found;
     size_t older = r->base ? r->base->index + 1 : 0;
     struct backup_entry *first = r->catalog->entries + r->catalog->count - older;
     bool has_tmpdir = scratch && scratch[0] == '/';
@@ -211,13 +216,14 @@ static int verify(struct run *r)
         names[i] = i < older ? first[i].name : r->file;
         catalog_drop_cache(names[i]);
     }
+    chain_close(&found->chain);
     int rc = verify_chain(names, older + 1, has_tmpdir ? scratch : r->dir->work_dir,
-                          progress_update, &found);
+                          progress_update, found);
     progress_erase();
-    if (rc == -EBADMSG && found.culprit < older)
-        catalog_mark_damaged(r->catalog, &first[found.culprit], found.error);
+    if (rc == -EBADMSG && found->culprit < older)
+        catalog_mark_damaged(r->catalog, &first[found->culprit], found->error);
     else if (rc == -EBADMSG)
-        complain("backup: the new backup in %s would not restore: %s", r->dir->path, found.error);
+        complain("backup: the new backup in %s would not restore: %s", r->dir->path, found->error);
     else if (rc < 0)
         complain("backup: cannot verify the new backup in %s: %s; make room there for a copy of "
                  "all files, or set TMPDIR to another directory",
@@ -247,18 +253,22 @@ static int add_backup(struct run *r)
     if (mkdir(r->dir->work_dir, 0700) < 0)
         return backup_dir_fail(r->dir, "create", r->dir->work_dir, -errno);
     rc = write_and_verify(r);
-    if (rc == -EBADMSG && r->base) {
-        c->has_found_damage = true;
+    /* The daemon does not know what the backups of another host lack. */
+    bool lacks_other_data = rc == 0 && r->found.chain.lost.count != r->lost_chunks;
+    if ((rc == -EBADMSG || lacks_other_data) && r->base) {
+        c->has_found_damage |= rc == -EBADMSG;
         r->base = NULL;
         rc = write_and_verify(r);
     }
     if (rc == 0)
-        rc = r->base ? catalog_add(c, r->file, r->base->chain, r->base->index + 1)
-                     : catalog_add(c, r->file, c->last_chain + 1, 0);
-    if (rc == 0)
-        printf("%s/%s: %s, verified\n", ESCAPED(r->dir->path), c->entries[c->count - 1].name,
-               units_bytes(r->bytes, size));
-    return rc;
+        rc = catalog_add(c, r->file, r->base ? r->base->chain : c->last_chain + 1,
+                         r->base ? r->base->index + 1 : 0, &r->found.chain.lost);
+    if (rc != 0)
+        return rc;
+    r->is_incomplete = salvage_report_all(&r->found.chain.losses) != SALVAGE_COMPLETE;
+    printf("%s/%s: %s, %s\n", ESCAPED(r->dir->path), newest_of(c)->name,
+           units_bytes(r->bytes, size), r->is_incomplete ? "incomplete" : "verified");
+    return 0;
 }
 
 static int perform(struct run *r, bool is_full)
@@ -274,7 +284,8 @@ static int perform(struct run *r, bool is_full)
     bool can_prune = catalog_scrub(c) == 0 && (!catalog_has_restorable(c) || catalog_prune(c) == 0);
     r->base = is_full ? NULL : choose_base(r);
     int rc = add_backup(r);
-    bool has_problem = rc == 0 && snapshot_client_backed_up(r->dir->state_dir, r->snapshot) < 0;
+    bool has_problem = rc == 0 && (r->is_incomplete ||
+                                   snapshot_client_backed_up(r->dir->state_dir, r->snapshot) < 0);
     if (clean_up(r) < 0)
         has_problem = true;
     else if (rc < 0)
@@ -290,7 +301,9 @@ static int perform(struct run *r, bool is_full)
         return BACKUP_RUN_FAILED;
     c->has_found_damage |= known_losses_update(c);
     has_problem |= advice_on_missing(c);
-    r->cause = "a backup was added, but a later step failed";
+    r->cause = r->is_incomplete ? "the new backup lacks file data that has no good copy; restore "
+                                  "or delete the files that the run has listed"
+                                : "a backup was added, but a later step failed";
     return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
 }
 
@@ -320,8 +333,9 @@ int backup_run(struct backup_dir *d, bool is_full)
         backup_dir_check_cluster(d) == 0)
         code = perform(&r, is_full);
     enum job_result result = code == BACKUP_RUN_DONE ? JOB_GOOD : JOB_FAILED;
-    if (code != BACKUP_RUN_FAILED && (c.has_found_damage || r.has_losses))
+    if (code != BACKUP_RUN_FAILED && !r.is_incomplete && (c.has_found_damage || r.has_losses))
         result = JOB_BACKUPS_LOST;
+    chain_close(&r.found.chain);
     catalog_free(&c);
     int rc = jobs_end(&job, result, result == JOB_FAILED ? r.cause : "");
     return rc < 0 && code == BACKUP_RUN_DONE ? BACKUP_RUN_WARNING : code;

@@ -5,8 +5,8 @@
  *   2. Create a snapshot, and write it to a temporary file. If the cluster has no room for the
  *      snapshot, first delete the previous one, and write a full backup.
  *   3. Restore that file's whole chain into a temporary store. If an incremental backup fails this
- *      check, write a full one instead.
- *   4. Rename the file, and record the backup in the cluster.
+ *      check, or its chain lacks data that the cluster has, write a full one instead.
+ *   4. Rename the file. Record the backup in the cluster as good, unless it is incomplete.
  *   5. Delete the previous snapshot and the expired backups.
  *
  * Only the rename commits, so a run can be killed at any point. The snapshot of the newest backup

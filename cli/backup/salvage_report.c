@@ -16,6 +16,9 @@ static const struct {
                                       "set the schedule and the quotas again"},
     [SALVAGE_LOST_ENTRIES] = {NULL, "names may be missing from any directory; compare the result "
                                     "with another backup"},
+    [SALVAGE_LOST_HISTORY] =
+        {NULL, "the backup lacks file data that only snapshots or deleted files have; to get "
+               "those versions, use an earlier backup"},
     [SALVAGE_UNPROVEN] = {NULL, "the format of this backup cannot prove that its intact parts "
                                 "belong together; check the result if another backup may have "
                                 "overwritten a part of the file"},
@@ -29,6 +32,8 @@ static const struct {
     [SALVAGE_LOST_DIRECTORY] = {"incomplete", "directories that may lack entries or have wrong "
                                               "attributes; only the owner has access, so set the "
                                               "owner and the permissions again"},
+    [SALVAGE_LOST_DATA] = {"unreadable", "the backup lacks data of these files, because no host "
+                                         "had a good copy; take them from an earlier backup"},
 };
 
 static bool is_within(const char *path, const char *dir)
@@ -40,7 +45,7 @@ static bool is_within(const char *path, const char *dir)
 static bool concerns(const struct salvage_loss *loss, const char *path, bool was_found)
 {
     if (!kinds[loss->kind].word)
-        return loss->kind != SALVAGE_LOST_SNAPSHOTS;
+        return loss->kind != SALVAGE_LOST_SNAPSHOTS && loss->kind != SALVAGE_LOST_HISTORY;
     /* A loss whose path is unknown may be anywhere in lost+found. */
     if (loss->path[0] == '#' && strncmp(path, "/lost+found", strlen("/lost+found")) == 0)
         return true;
@@ -71,10 +76,13 @@ int salvage_report_path(const struct salvage_losses *losses, const char *path, b
             print_loss(loss);
     }
     for (size_t kind = 0; kind < ARRAY_COUNT(kinds); kind++) {
+        const bool is_incomplete = kind == SALVAGE_LOST_DATA || kind == SALVAGE_LOST_HISTORY;
+        const char *subject = is_incomplete ? "backup" : "salvage";
         if (counts[kind] && kinds[kind].word)
-            complain("salvage: %s (%zu): %s", kinds[kind].word, counts[kind], kinds[kind].meaning);
+            complain("%s: %s (%zu): %s", subject, kinds[kind].word, counts[kind],
+                     kinds[kind].meaning);
         else if (counts[kind])
-            complain("salvage: %s", kinds[kind].meaning);
+            complain("%s: %s", subject, kinds[kind].meaning);
     }
     return code;
 }

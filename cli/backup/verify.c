@@ -28,20 +28,19 @@ int verify_chain(const char *const *names, size_t count, const char *scratch_par
                  chain_progress *progress, struct verification *out)
 {
     const char *parent = scratch_parent ? scratch_parent : scratch_default_parent();
-    struct chain chain = {.count = 0};
+    struct chain *chain = &out->chain;
     int rc = 0;
     *out = (struct verification){.culprit = 0};
     for (size_t i = 0; rc == 0 && i < count; i++)
-        rc = chain_add(&chain, names[i], out->error, sizeof out->error);
+        rc = chain_add(chain, names[i], out->error, sizeof out->error);
     if (rc == 0)
-        rc = unpack(&chain, parent, progress, out);
+        rc = unpack(chain, parent, progress, out);
     if (rc && !out->error[0])
         snprintf(out->error, sizeof out->error,
                  "cannot unpack it in %.512s: %s; %s with room for a copy of the files", parent,
                  strerror(-rc),
                  scratch_parent ? "the check needs a directory" : "set TMPDIR to a directory");
-    while (out->culprit + 1 < count && names[out->culprit] != chain.current)
+    while (out->culprit + 1 < count && names[out->culprit] != chain->current)
         out->culprit++;
-    chain_close(&chain);
     return rc;
 }

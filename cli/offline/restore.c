@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "backup/read/chain_salvage.h"
+#include "backup/read/incomplete.h"
 #include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/disk.h"
@@ -179,7 +180,7 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
     return rc;
 }
 
-static int unpack(const struct restore *r, struct store *s)
+static int read_chain(const struct restore *r, struct store *s)
 {
     if (r->chain->salvages) {
         int rc = chain_salvage(r->chain, s, r->progress, r->error, r->error_size);
@@ -194,6 +195,12 @@ static int unpack(const struct restore *r, struct store *s)
     struct store_import *import;
     int rc = store_import_begin(s, &import);
     return rc < 0 ? rc : read_in(r, s, import);
+}
+
+static int unpack(const struct restore *r, struct store *s)
+{
+    int rc = read_chain(r, s);
+    return rc < 0 ? rc : incomplete_find(r->chain, s);
 }
 
 int restore_unpack(struct chain *chain, struct store *s, chain_progress *progress, char *error,

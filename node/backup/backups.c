@@ -13,10 +13,12 @@
 #include "backup/format/dump.h"
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
+#include "node/backup/data_check.h"
 #include "node/host/room.h"
 #include "base/text/advice.h"
 
@@ -45,7 +47,7 @@ struct backup {
     bool is_running;
     pthread_t thread;
     struct backup_header header;
-    uint64_t size;
+    uint64_t size, lost_chunks;
     int rc;
     _Atomic bool is_cancelled, is_done;
 };
@@ -56,16 +58,26 @@ static int run(struct backup *b)
 {
     struct view view;
     struct backup_patience patience = {.idle_ns = BACKUP_IDLE_NS, .is_cancelled = &b->is_cancelled};
-    int rc = audit_before_export(b->all->host->store, &b->is_cancelled, &view);
+    struct store *s = b->all->host->store;
+    int rc = data_check(s, &b->is_cancelled);
+    const bool is_incomplete = rc > 0;
+    if (is_incomplete && store_level(s) < LEVEL_LOST_CHUNKS)
+        return -ENODATA;
+    if (rc >= 0)
+        rc = audit_before_export(s, &b->is_cancelled, &view);
     if (rc < 0)
         return rc;
     b->header = (struct backup_header){.level = b->header.level,
                                        .cluster_id = b->all->host->config.cluster_id,
                                        .slot = view.meta.applied,
                                        .time_ns = view.meta.time_ns};
-    rc = dump_write(&view, b->out, &b->header, &patience, &b->size);
+    if (b->header.level < store_level(s)) /* it has risen during the check */
+        b->header.level = store_level(s);
+    rc = dump_write(&view, b->out, &b->header, &patience, &b->size,
+                    is_incomplete ? &b->lost_chunks : NULL);
     view_close(&view);
-    return rc;
+    /* A chunk that was corrupted after the check may have a good copy. */
+    return rc == -EBADMSG && !store_is_unsound(s) ? -EAGAIN : rc;
 }
 
 static void *backup_main(void *argument)
@@ -92,6 +104,12 @@ static void answer_error(struct backup *b)
         snprintf(text, sizeof text,
                  "backup: aborted because this host's disk is running out of space; write the "
                  "backup to a faster disk, or run it on another host");
+    else if (b->rc == -ENODATA)
+        snprintf(text, sizeof text, "backup: " BACKUP_LACKS_LEVEL, COMMAND("status"));
+    else if (b->rc == -EAGAIN)
+        snprintf(text, sizeof text,
+                 "backup: file data on this host was corrupted during the backup; check the disk, "
+                 "then try again");
     else if (b->rc == -EBADMSG)
         snprintf(text, sizeof text, DAMAGED, COMMAND("status"));
     else if (b->rc == -ECANCELED)
@@ -109,7 +127,8 @@ static void answer(struct backup *b)
         answer_error(b);
         return;
     }
-    pack_map(&result, 3);
+    pack_map(&result, 4);
+    pack_key_u64(&result, "lost_chunks", b->lost_chunks);
     pack_text(&result, "slot");
     pack_u64(&result, b->header.slot);
     pack_text(&result, "bytes");
@@ -191,8 +210,7 @@ static const char *why_not(const struct host *h, char out[ADVICE_SIZE])
         return "backup: the daemon is stopping; start it, then try again";
     if (!h->driver)
         return "backup: the cluster has not formed yet; start paxfsd on every host";
-    struct store_damage damage;
-    if (h->is_quarantined || store_damage(h->store, &damage))
+    if (h->is_quarantined || store_is_unsound(h->store))
         return advice_format(out, DAMAGED, COMMAND("status"));
     if (store_membership_version(h->store) == 0)
         return "backup: this host has joined but has no files yet; wait, or run the backup on "

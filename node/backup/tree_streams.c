@@ -18,6 +18,8 @@
 #include "fs/store/catch_up/view.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
+#include "node/backup/omissions.h"
+#include "node/backup/repair_wait.h"
 #include "node/host/room.h"
 
 enum { STREAMS_MAX = 8, PIPE_SIZE = 1 << 20, BUFFER_SIZE = 64 << 10, POLL_MS = 100 };
@@ -42,7 +44,7 @@ struct tree_stream {
     uint64_t cluster_id;
     struct tree_snapshot snapshots[TREE_SIDES];
     enum tree_side missing; /* after -ENOENT or -EIDRM */
-    uint64_t size, visited;
+    uint64_t size, visited, lost_chunks;
     int rc;
     size_t buffered;
     uint8_t buffer[BUFFER_SIZE];
@@ -107,6 +109,35 @@ static int find_snapshots(struct tree_stream *t, struct store_reader *r)
     return new == 0 || old < new || (old == new && t->is_diff) ? 0 : -ERANGE;
 }
 
+/* If this fails, the next backup of the chain inherits the omissions even after a repair. That is
+ * no reason to discard the files that this one has saved. */
+static void record_omissions(const struct tree_stream *t, struct store_reader *r,
+                             const struct tree_export *e)
+{
+    if (store_read_begin(r) != 0)
+        return;
+    (void)omissions_add(t->host->state_dir, r, e->header.snapshot.slot, &e->lost);
+    store_read_end(r);
+}
+
+static int write_blocks(struct tree_stream *t, struct store_reader *r, struct tree_export *e,
+                        struct framing_writer *w)
+{
+    struct repair_wait wait = {};
+    int rc = 0;
+    while (rc == 0 && e->phase != EXPORT_DONE) {
+        size_t size;
+        rc = tree_export_next(e, r, &size);
+        if (rc == 0 && e->phase == EXPORT_DONE)
+            record_omissions(t, r, e);
+        if (rc == 0)
+            rc = atomic_load(&t->is_cancelled) ? -ECANCELED : tree_framing_write(w, e, size);
+        if (rc == 0 && e->awaits_repair)
+            e->gives_up = !repair_wait(&wait, (struct chunk_position){e->pair.ino, e->index});
+    }
+    return rc;
+}
+
 static int write_backup(struct tree_stream *t, struct store_reader *r, struct tree_export *e,
                         struct framing_writer *w)
 {
@@ -122,12 +153,12 @@ static int write_backup(struct tree_stream *t, struct store_reader *r, struct tr
         atomic_store(&t->slots[side], tree_snapshot_slot(&t->snapshots[side]));
     tree_export_init(e, t->host->store, t->cluster_id, snapshot_of(t, TREE_OLD),
                      snapshot_of(t, TREE_NEW));
-    while (rc == 0 && e->phase != EXPORT_DONE) {
-        size_t size;
-        rc = tree_export_next(e, r, &size);
-        if (rc == 0)
-            rc = atomic_load(&t->is_cancelled) ? -ECANCELED : tree_framing_write(w, e, size);
-    }
+    if (snapshot_of(t, TREE_OLD))
+        rc = omissions_read(t->host->state_dir, e->header.base.slot, &e->base_lacks);
+    if (rc == 0)
+        rc = write_blocks(t, r, e, w);
+    t->lost_chunks = e->lost.count;
+    tree_export_deinit(e);
     t->missing = e->changes.deleted;
     t->visited = e->changes.visited;
     return rc;
@@ -233,6 +264,8 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
         snprintf(text, room, "this host's disk is running out of space; use another host");
     else if (t->rc == -EBUSY)
         snprintf(text, room, "this host is completing a state transfer; wait, or use another host");
+    else if (t->rc == -ENODATA)
+        snprintf(text, room, BACKUP_LACKS_LEVEL, COMMAND("status"));
     else if (t->rc == -EBADMSG)
         snprintf(text, room, "this host's store is damaged (see %s); use another host",
                  COMMAND("status"));
@@ -266,7 +299,8 @@ static void reply(struct tree_stream *t)
         refuse(t->request, t->is_diff, why);
         return;
     }
-    pack_map(&result, 3);
+    pack_map(&result, 4);
+    pack_key_u64(&result, "lost_chunks", t->lost_chunks);
     pack_key_u64(&result, "slot", slot);
     pack_key_u64(&result, "bytes", t->size);
     pack_key_bool(&result, "behind", t->is_behind);

@@ -1,7 +1,7 @@
 /* node/backup/tree_streams.h: the daemon's side of `paxfs backup --snapshot` and `paxfs snapshot
  * diff`. Each request brings a pipe, and gets a thread that writes the result into it.
  *
- *   snapshot_backup {old, new} -> {slot, bytes, behind}   without `old`: a full backup
+ *   snapshot_backup {old, new} -> {slot, bytes, behind, lost_chunks}   without `old`: a full backup
  *   snapshot_diff {old, new}   -> {slot, bytes, behind}   without `new`: against the present
  *   snapshot_listing {old, new, old_dir, new_dir, only, complete}
  *                              -> as snapshot_diff       fs/store/snapshot_diff/tree_listing.h

@@ -35,7 +35,7 @@ int backup_file_write(struct store_fixture *f, struct backup_header h, int fd,
     if (h.level < LEVEL_EIGHTH)
         return write_old(f->store, &h, fd, patience, size);
     ASSERT(view_open_latest(&view, f->store) == 0);
-    int rc = dump_write(&view, fd, &h, patience, size);
+    int rc = dump_write(&view, fd, &h, patience, size, nullptr);
     view_close(&view);
     return rc;
 }

@@ -45,6 +45,7 @@ struct tree_export *tree_backup_begin(struct store_fixture *f, const struct tree
                                       const struct tree_snapshot *snapshot)
 {
     static struct tree_export e;
+    tree_export_deinit(&e);
     tree_export_init(&e, f->store, TREE_BACKUP_CLUSTER, base, snapshot);
     return &e;
 }
@@ -72,6 +73,7 @@ int tree_backup_step(struct store_fixture *f, struct tree_export *e, struct buff
         reset_writer(&w, out);
     ASSERT(w.sink.context == out);
     int rc = tree_export_next(e, f->reader, &size);
+    e->gives_up = e->awaits_repair; /* a fixture has no other host */
     if (rc || e->header.level >= LEVEL_EIGHTH)
         return rc ? rc : tree_framing_write(&w, e, size);
     if (is_header) {

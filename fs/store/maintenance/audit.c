@@ -18,6 +18,7 @@ struct audit {
     uint64_t file_size_max;
     bool reads_data;
     uint64_t sum[2];
+    uint64_t lost_chunks;
 };
 
 static bool must_stop(const struct audit *a)
@@ -40,8 +41,11 @@ static int add_next_value(struct audit *a, struct record_cursor *cursor, enum db
 {
     MDB_val key, value;
     int rc = record_cursor_get(a->s, cursor, db, &key, &value, MDB_NEXT);
-    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(a->s, value))
-        return damage_note(a->s, db, key);
+    if (rc == 0 && db == DB_CHUNKS && chunk_verify(a->s, key, value) != 0) {
+        if (!chunk_is_lost(a->s, value))
+            return -EBADMSG;
+        a->lost_chunks++;
+    }
     if (rc == 0)
         digest_add(a->sum, db, key, value);
     return rc;
@@ -110,12 +114,15 @@ int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struc
     return rc ? rc : view_open_latest(v, s);
 }
 
-int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled)
+int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled,
+                       uint64_t *lost_chunks)
 {
     struct audit a = {.s = v->source.s,
                       .txn = v->source.txn,
                       .is_cancelled = is_cancelled,
                       .file_size_max = UINT64_MAX,
                       .reads_data = true};
-    return compare(&a);
+    int rc = compare(&a);
+    *lost_chunks = a.lost_chunks;
+    return rc;
 }

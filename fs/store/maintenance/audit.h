@@ -21,8 +21,9 @@ int audit_sum(const struct store *s, const uint64_t sum[2], const struct meta *m
  * export, and together make the same checks. The first walks the pages, so that LMDB can copy them,
  * and opens @v. The second reads all records and file data of @v; any other page of the export was
  * written after @v was opened. The caller closes @v if the first has succeeded. A light store
- * cannot be backed up, and gives -EREMOTE. */
+ * cannot be backed up, and gives -EREMOTE. Lost chunks are only counted. */
 int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struct view *v);
-int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled);
+int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled,
+                       uint64_t *lost_chunks);
 
 #endif

@@ -73,7 +73,7 @@ def the_scrubber_finds_a_leaf_whose_write_was_lost_before_a_restart(c):
     await_rebuilt(c, 2)
 
 
-def expect_no_backup(c, damage):
+def expect_no_backup(c, damage, saves_the_rest=False):
     write_file(c, LINES)
     path = os.path.join(c.dir, "backup")
     run(PAXFS, "backup", path, "--state", c.state(1))
@@ -84,8 +84,9 @@ def expect_no_backup(c, damage):
     for target in path, path + ".new":
         printed = run(PAXFS, "backup", target, "--state", c.state(1), expect=None)
         check(printed.code != 0, str(printed))
-    check("damaged" in printed.output, str(printed))
-    check(read_or_error(path) == before and not os.path.exists(path + ".new"), "a backup was written")
+    check(("incomplete" if saves_the_rest else "damaged") in printed.output, str(printed))
+    check(read_or_error(path) == before, "the backup was replaced")
+    check(os.path.exists(path + ".new") == saves_the_rest, str(printed))
 
 
 @test(nodes=1, verify=False)
@@ -95,4 +96,5 @@ def a_backup_of_a_store_with_a_flipped_key_fails(c):
 
 @test(nodes=1, verify=False)
 def a_backup_of_a_store_with_flipped_file_data_fails(c):
-    expect_no_backup(c, lambda store: flip_all(store.path, b"line %09d of" % 12345, 7))
+    expect_no_backup(c, lambda store: flip_all(store.path, b"line %09d of" % 12345, 7),
+                     saves_the_rest=c.status(1)["membership"]["level"] >= 17)

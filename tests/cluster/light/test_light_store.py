@@ -215,14 +215,15 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
 
 @test(nodes=1, verify=False)
 def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
-    data, path, pid = create(c, "file", CHUNK), os.path.join(c.dir, "backup"), c.pid(1)
+    name, path, pid = "the-name-that-is-corrupted", os.path.join(c.dir, "backup"), c.pid(1)
+    create(c, name, CHUNK)
     paxfs(c, 1, "backup", path)
     previous = trees.read(path)
     # The thread ends before pthread_create() returns.
     tracer = subprocess.Popen(["strace", "-p", str(pid), "-etrace=/^clone", "-einject=/^clone:delay_exit=200000"])
     try:
         wait_until(lambda: b"TracerPid:\t0" not in trees.read("/proc/%d/status" % pid), 10, "strace is attached")
-        flip_all(environment(c, 1), data[1000:1032], 7)
+        flip_all(environment(c, 1), name.encode(), 7)
         check("store is damaged" in paxfs(c, 1, "backup", path, expect=1).output, "the error is lost")
     finally:
         tracer.terminate()

@@ -50,13 +50,13 @@ def check_same_tree(wanted, directory):
 class Restored:
     """A cluster of one restored host, mounted, on an address that no node of @c has."""
 
-    def __init__(self, c, backup, name="r", incrementals=()):
+    def __init__(self, c, backup, name="r", incrementals=(), expect=0):
         self.root = os.path.join(c.dir, name) # so that down() detaches the mount
         self.state, self.mnt = os.path.join(self.root, "state"), os.path.join(self.root, "mnt")
         self.address = "127.0.0.%d:%d" % (c.nodes + 3, c.port)
         os.makedirs(self.mnt)
         self.result = run(PAXFS, "restore", backup, *incrementals, "--new-cluster", "--state", self.state,
-                          "--listen", self.address, "--name", "r1")
+                          "--listen", self.address, "--name", "r1", expect=expect)
 
     def mount(self):
         run(PAXFS, "mount", self.state, self.mnt, timeout=30)
@@ -105,11 +105,11 @@ def shell(directory, script):
     run("bash", "-ec", script, cwd=directory)
 
 
-def back_up(c, k, name, since=None, **options):
+def back_up(c, k, name, since=None, lacks_data=False, **options):
     """Returns the path of the backup, or the command's result if it is expected to fail."""
     path = os.path.join(os.path.dirname(c.dir), "%s-since-%s.pax" % (name, since))
     result = run(PAXFS, "backup", path, "--snapshot", name, *(["--since", since] if since else []),
-                 "--state", c.state(k), **options)
+                 "--state", c.state(k), **({"expect": 3} if lacks_data else options))
     return result if options else path
 
 

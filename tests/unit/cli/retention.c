@@ -14,12 +14,14 @@ enum { MONDAY = 20815 }; /* 2026-12-28, in days since 1970 */
 static struct retention rule;
 static struct backup_entry all[200];
 static size_t count;
+static struct lost_chunks next_lost;
 static unsigned runs, full_every = 1;
 
 /* Adds a backup on the given day after MONDAY, and deletes the expired ones. */
 static void run_on(int day)
 {
-    struct backup_entry e = {.chain = runs / full_every, .index = runs % full_every};
+    struct backup_entry e = {
+        .chain = runs / full_every, .index = runs % full_every, .lost = next_lost};
     e.header.snapshot.slot = ++runs;
     e.header.snapshot.time_ns = (uint64_t)(MONDAY + day) * DAY_NS;
     if (e.index > 0)
@@ -98,4 +100,40 @@ Test(retention, refuses_a_rule_that_is_unclear_or_keeps_nothing)
                                    "last=100001"};
     for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
         cr_expect_not(retention_parse(invalid[i], &rule), "%s", invalid[i]);
+}
+
+/* Adds a full backup that lacks data of the files in @lacked, of which each is one digit. */
+static void run_lacking(int day, const char *lacked)
+{
+    static struct lost_chunk chunks[ARRAY_COUNT(all)][10];
+    next_lost = (struct lost_chunks){.of = chunks[runs]};
+    while (*lacked)
+        next_lost.of[next_lost.count++] = (struct lost_chunk){(uint64_t)*lacked++, 0};
+    run_on(day);
+}
+
+Test(retention, an_incomplete_backup_displaces_no_good_one)
+{
+    run_daily("last=2", 3);
+    for (int day = 3; day < 10; day++)
+        run_lacking(day, "1");
+    expect_days("1 2 8 9");
+    run_lacking(10, "");
+    expect_days("2 9 10");
+    run_lacking(11, "");
+    expect_days("10 11");
+}
+
+Test(retention, keeps_the_last_intact_copy_of_each_file)
+{
+    run_daily("last=1", 1);
+    const char *lacked[] = {"1", "1", "12", "12", "123", "123", "123"};
+    for (int day = 1; day <= 7; day++)
+        run_lacking(day, lacked[day - 1]);
+    expect_days("0 2 4 7");
+    run_lacking(8, "2");
+    expect_days("0 2 8");
+    all[1].is_damaged = true;
+    run_lacking(9, "2");
+    expect_days("0 9");
 }
