@@ -204,7 +204,7 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
-    return fs_op_level(c->op);
+    return c->lock.flags & FS_LOCK_ENDED ? LEVEL_LOST_LOCKS : fs_op_level(c->op);
 }
 
 static void put_name(struct writer *w, const char *name, uint32_t size)
@@ -322,8 +322,9 @@ static void get_name(struct cursor *r, const char **name, uint32_t *size, bool i
         r->failed = true;
 }
 
-static void get_lock(struct cursor *r, struct fs_lock *l)
+static void get_lock(struct cursor *r, enum fs_op op, struct fs_lock *l)
 {
+    const uint32_t known = FS_LOCK_REQUEST_BITS | (op == FS_LOCK_DROP ? FS_LOCK_ENDED : 0);
     l->owner = cursor_u64(r);
     l->handle = cursor_u64(r);
     l->id = cursor_u64(r);
@@ -331,7 +332,7 @@ static void get_lock(struct cursor *r, struct fs_lock *l)
     l->end = cursor_u64(r);
     l->pid = cursor_u32(r);
     l->flags = cursor_u32(r);
-    if (l->start > l->end || l->end > LOCK_END_MAX || (l->flags & ~FS_LOCK_REQUEST_BITS))
+    if (l->start > l->end || l->end > LOCK_END_MAX || (l->flags & ~known))
         r->failed = true;
 }
 
@@ -387,7 +388,7 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
         c->inos = cursor_bytes(r, (size_t)c->ino_count * 8);
     }
     if (has & HAS_LOCK)
-        get_lock(r, &c->lock);
+        get_lock(r, c->op, &c->lock);
     if ((has & MAY_HAVE_UNIT) && r->left > 0)
         get_name(r, &c->name, &c->name_size, false);
     if ((has & MAY_HAVE_GROUPS) && r->left > 0) {

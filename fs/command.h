@@ -275,7 +275,10 @@ struct fs_command {
         uint32_t uid;
         uint32_t level; /* base/level.h */
     };
-    uint32_t gid;
+    union {
+        uint32_t gid;
+        uint32_t device; /* FS_LOCK: as in struct lock */
+    };
     uint64_t through; /* handle that something was locked through, of the file `ino`: EIO if that
                          was broken. 0: none; any op */
     bool has_service; /* any op */

@@ -38,6 +38,13 @@ static bool awaits_release(const struct lock *l)
     return (l->as.flags & FS_LOCK_REVOKED) && !is_released(l);
 }
 
+/* No descriptor of the current mount has such a lock. Commands of the ended mount can still follow
+ * from an inherited write buffer, and must have the outcomes that they had there. */
+static bool is_ended(const struct lock *l)
+{
+    return l->as.flags & FS_LOCK_ENDED;
+}
+
 static void revoke_lock(struct lock *l)
 {
     l->as.flags |= FS_LOCK_BROKEN | FS_LOCK_REVOKED | FS_LOCK_SILENT;
@@ -107,9 +114,17 @@ static void add_held(struct lock_table *t, const struct lock *l)
     t->held[t->held_count++] = *l;
 }
 
-uint32_t lock_table_cost(const struct lock_table *t)
+uint32_t lock_table_size(const struct lock_table *t)
 {
     return t->held_count + LOCK_WAIT_COST * t->wait_count;
+}
+
+uint32_t lock_table_cost(const struct lock_table *t)
+{
+    uint32_t cost = lock_table_size(t);
+    for (uint32_t i = 0; i < t->held_count; i++)
+        cost -= (t->held[i].as.flags & FS_LOCK_UNCOUNTED) != 0;
+    return cost;
 }
 
 const struct lock *lock_table_conflict(const struct lock_table *t, const struct lock *l)
@@ -290,7 +305,8 @@ bool lock_table_is_broken(const struct lock_table *t, uint64_t node, uint64_t ha
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *l = &t->held[i];
-        if (is_broken(l) && l->node == node && l->as.handle == handle && !lock_is_spent(l))
+        if (is_broken(l) && l->node == node && l->as.handle == handle && !lock_is_spent(l) &&
+            !is_ended(l))
             return true;
     }
     return false;
@@ -372,6 +388,8 @@ static void release(struct lock *l, uint64_t id)
 {
     l->as.flags |= FS_LOCK_RELEASED;
     l->as.id = id;
+    if (is_ended(l)) /* the descriptors of the other services have ended too */
+        l->as.flags &= ~(uint32_t)FS_LOCK_BARS;
 }
 
 void lock_table_release(struct lock_table *t, const struct lock *l)
@@ -379,7 +397,7 @@ void lock_table_release(struct lock_table *t, const struct lock *l)
     for (uint32_t i = t->held_count; i-- > 0;) {
         struct lock *lost = &t->held[i], right = *lost;
         if (!awaits_release(lost) || !lock_is_same_owner(lost, l) || !overlaps(lost, l) ||
-            lost->as.id > l->as.id)
+            lost->as.id > l->as.id || is_ended(lost))
             continue;
         bool keeps_left = lost->as.start < l->as.start, keeps_right = lost->as.end > l->as.end;
         right.as.start = l->as.end + 1;
@@ -424,16 +442,39 @@ bool lock_table_has_successor(const struct lock_table *t, uint64_t node, uint16_
     return has_lost && is_held;
 }
 
+static bool excludes_hosts(const struct lock *l)
+{
+    return l->as.flags & (FS_LOCK_EXCLUSIVE | FS_LOCK_ONE_HOST);
+}
+
+/* Unlike a revocation, the end of a mount does not show that another host wants the lock. */
+static bool has_rival(const struct lock_table *t, const struct lock *ended)
+{
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        const struct lock *l = &t->held[i];
+        if (l->node != ended->node && !is_broken(l) && (excludes_hosts(ended) || is_exclusive(l)))
+            return true;
+    }
+    return false;
+}
+
+static bool protects_as_much(const struct lock *l, const struct lock *spent)
+{
+    return l->node == spent->node && lock_is_spent(l) && lock_service(l) == lock_service(spent) &&
+           !((l->as.flags ^ spent->as.flags) & (FS_LOCK_BARS | FS_LOCK_ENDED)) &&
+           (!is_ended(l) || excludes_hosts(l) == excludes_hosts(spent));
+}
+
 static bool is_needed(const struct lock_table *t, uint32_t index)
 {
     const struct lock *spent = &t->held[index];
-    for (uint32_t i = 0; i < t->held_count; i++) {
-        const struct lock *l = &t->held[i];
-        if (i != index && l->node == spent->node && lock_is_spent(l) &&
-            lock_service(l) == lock_service(spent))
+    for (uint32_t i = 0; i < t->held_count; i++)
+        if (i != index && protects_as_much(&t->held[i], spent))
             return false;
-    }
-    return lock_table_has_successor(t, spent->node, lock_service(spent));
+    if (is_ended(spent))
+        return has_rival(t, spent);
+    return (spent->as.flags & FS_LOCK_BARS) ||
+           lock_table_has_successor(t, spent->node, lock_service(spent));
 }
 
 void lock_table_prune(struct lock_table *t)
@@ -446,14 +487,18 @@ void lock_table_prune(struct lock_table *t)
 bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l)
 {
     for (uint32_t i = 0; i < t->held_count; i++)
-        if (awaits_release(&t->held[i]) && lock_is_same_owner(&t->held[i], l))
+        if (awaits_release(&t->held[i]) && !is_ended(&t->held[i]) &&
+            lock_is_same_owner(&t->held[i], l))
             return true;
     return false;
 }
 
 bool lock_table_has_revoked(const struct lock_table *t, uint64_t node)
 {
-    return lock_table_refuses(t, node, SERVICE_ANY, true);
+    for (uint32_t i = 0; i < t->held_count; i++)
+        if (t->held[i].node == node && (t->held[i].as.flags & FS_LOCK_REVOKED))
+            return true;
+    return false;
 }
 
 bool lock_table_find_file_fence(const struct lock_table *t, uint64_t node, uint16_t *service)
@@ -469,13 +514,21 @@ bool lock_table_find_file_fence(const struct lock_table *t, uint64_t node, uint1
     return is_found;
 }
 
+/* A spent record can remain for its bar alone. */
+static bool protects_names(const struct lock_table *t, const struct lock *released)
+{
+    return !lock_is_spent(released) || !(released->as.flags & FS_LOCK_BARS) ||
+           lock_table_has_successor(t, released->node, lock_service(released));
+}
+
 bool lock_table_refuses(const struct lock_table *t, uint64_t node, uint16_t service,
                         bool removes_name)
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *l = &t->held[i];
-        if (l->node == node && (awaits_release(l) || (is_released(l) && removes_name)) &&
-            (service == SERVICE_ANY || fence_covers(lock_service(l), service)))
+        if (l->node != node || !(service == SERVICE_ANY || fence_covers(lock_service(l), service)))
+            continue;
+        if (awaits_release(l) || (is_released(l) && removes_name && protects_names(t, l)))
             return true;
     }
     return false;

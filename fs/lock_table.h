@@ -45,7 +45,19 @@ enum fs_lock_flags {
     /* Only in a record, with FS_LOCK_REVOKED. The owner has unlocked or
      * closed it, and `id` is that of the unlock. FS_LOCK_NO_FENCE is added when the fence ends. */
     FS_LOCK_RELEASED = 1 << 11,
+    /* The following ones belong to LEVEL_LOST_LOCKS (fs/lost_locks.h). */
+    /* In a record, with FS_LOCK_REVOKED, and in FS_LOCK_DROP. The owner's mount has ended. Only an
+     * FS_LOCK_DROP without this flag releases the lock. */
+    FS_LOCK_ENDED = 1 << 12,
+    /* Only in a record, with FS_LOCK_REVOKED. It bars its host from the file. */
+    FS_LOCK_BARS = 1 << 13,
+    /* Only in a record. It was granted under a bar, which therefore spares its service. */
+    FS_LOCK_PASSES_BARS = 1 << 14,
+    /* Only in a record, which is silent or broken. It does not count toward the limits. */
+    FS_LOCK_UNCOUNTED = 1 << 15,
 };
+
+enum { LOST_LOCKS_ROOM = 256, LOCK_RECORDS_MAX = LOCKS_PER_INODE_MAX + LOST_LOCKS_ROOM };
 
 enum { FS_LOCK_SERVICE_SHIFT = 16, LOCK_UNIT_SIZE = 48 };
 #define FS_LOCK_REQUEST_BITS ((uint32_t)FS_LOCK_FLAGS | UINT32_MAX << FS_LOCK_SERVICE_SHIFT)
@@ -65,11 +77,12 @@ struct lock {
     uint64_t slot;    /* of the grant, or of the request that waits */
     uint64_t time_ns; /* of that slot */
     char unit[LOCK_UNIT_SIZE]; /* the owner's unit or container, for display; "": unknown */
+    uint32_t device;           /* the minor device number of the owner's mount; 0: unknown */
 };
 
 struct lock_table {
     uint32_t held_count, wait_count;
-    struct lock held[LOCKS_PER_INODE_MAX + LOCK_WAIT_COST];
+    struct lock held[LOCK_RECORDS_MAX + LOCK_WAIT_COST];
     struct lock waits[LOCKS_PER_INODE_MAX / LOCK_WAIT_COST + 2]; /* first come first */
 };
 
@@ -91,6 +104,8 @@ bool lock_is_spent(const struct lock *l);
 
 /* The part of LOCKS_PER_INODE_MAX that @t takes. Grants never raise it. */
 uint32_t lock_table_cost(const struct lock_table *t);
+/* The part of LOCK_RECORDS_MAX that @t takes: its cost, and the records with FS_LOCK_UNCOUNTED. */
+uint32_t lock_table_size(const struct lock_table *t);
 /* The first one that is held, is not silent and conflicts with @l; NULL: none. */
 const struct lock *lock_table_conflict(const struct lock_table *t, const struct lock *l);
 
@@ -138,7 +153,8 @@ void lock_table_release(struct lock_table *t, const struct lock *l);
 void lock_table_release_handle(struct lock_table *t, uint64_t node, uint64_t handle, uint64_t id);
 /* Like lock_table_end_fence(), but the records stay, and are spent. */
 void lock_table_spend(struct lock_table *t, uint64_t node, uint16_t service);
-/* Removes the spent records that protect nothing: no other host holds a lock, or they are repeated. */
+/* Removes the spent records that protect nothing: no other host holds a lock, or they are repeated.
+ * A record that bars its host needs no successor. */
 void lock_table_prune(struct lock_table *t);
 /* The owner of @l has a revoked lock that it has not released. */
 bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l);

@@ -3,9 +3,12 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/level.h"
+#include "fs/apply/apply_bar.h"
 #include "fs/apply/apply_orphan.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_setting.h"
+#include "fs/lost_locks.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/touched.h"
@@ -14,6 +17,11 @@
 static bool has_fencing(const struct apply *a)
 {
     return !old_rule_applies(a->s->membership.level, OLD_NO_FENCES);
+}
+
+static bool has_lost_locks(const struct apply *a)
+{
+    return a->s->membership.level >= LEVEL_LOST_LOCKS;
 }
 
 /* Returns NULL if @node is not a member. */
@@ -36,6 +44,12 @@ static void free_locks(struct lock_table *t, uint64_t node, uint64_t unused)
 {
     (void)unused;
     lock_table_drop(t, node, 0);
+}
+
+static void end_mount(struct lock_table *t, uint64_t node, uint64_t unused)
+{
+    (void)unused;
+    lost_locks_end_mount(t, node, 0);
 }
 
 static void remove_records(struct lock_table *t, uint64_t node, uint64_t unused)
@@ -77,7 +91,9 @@ static int check_file(const struct apply *a, uint64_t ino, bool removes_name)
     /* An unlock ends such a fence at once, possibly before the mount has named the service. */
     if (!a->c->has_service && !a->s->over && lock_table_find_file_fence(t, a->author, &fenced))
         a->outcome->from = FS_FENCED_SERVICE + fenced;
-    return lock_table_refuses(t, a->author, service, removes_name) ? EIO : 0;
+    if (lock_table_refuses(t, a->author, service, removes_name))
+        return EIO;
+    return apply_check_bar(a, ino, t, removes_name);
 }
 
 /* The command itself reports a name that does not exist. */
@@ -98,7 +114,7 @@ static int check_files(const struct apply *a)
     if (old_rule_applies(a->s->membership.level, OLD_NO_LOCK_RELEASE) || t.inos[0] == 0)
         return 0;
     int rc = locks_read_totals(a->s, a->s->txn, &totals);
-    if (rc || totals.cost == 0)
+    if (rc || totals.cost + totals.uncounted == 0)
         return rc;
     if (a->c->ino) /* the other inodes are directories, whose PID locks fence a whole service */
         rc = check_file(a, a->c->ino, false);
@@ -157,7 +173,20 @@ static bool follows_earlier_commands(const struct apply *a)
     return session_has_all_before(session_find(a->s->sessions, a->author), a->sequence);
 }
 
-/* Locks are revoked only between two epochs, so the author knew of all of them. */
+/* Returns EAGAIN if the fence of @service covers a lock of an ended mount that is not released. */
+static int check_ended_locks(struct apply *a, uint16_t service)
+{
+    struct lock_table *t;
+    int rc = 0;
+    for (uint64_t ino = 0; (rc = locks_next(a->s, a->author, &ino)) == 0; ino++) {
+        rc = locks_load(a->s, ino, &t);
+        if (rc || lost_locks_keep_fence(t, a->author, service))
+            return rc ? rc : EAGAIN;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Other locks are revoked only between two epochs, so the author knew of all of them. */
 int apply_fence_end(struct apply *a)
 {
     struct member *author = find_member(a, a->author);
@@ -168,6 +197,8 @@ int apply_fence_end(struct apply *a)
     lock_change_fn *end =
         old_rule_applies(a->s->membership.level, OLD_NO_LOCK_RELEASE) ? end_fence : spend_records;
     int rc = 0;
+    for (struct cursor all = services; rc == 0 && has_lost_locks(a) && all.left > 0;)
+        rc = check_ended_locks(a, cursor_u16(&all));
     while (rc == 0 && services.left > 0) {
         uint16_t service = cursor_u16(&services);
         if (fences_remove(&author->fences, service))
@@ -210,6 +241,8 @@ int apply_session_expire(struct apply *a)
         return 0;
     if (!old_rule_applies(a->s->membership.level, OLD_EXPIRY_KEEPS_CLAIMS))
         claims_end_host(a->s->claims, c->node);
+    /* A service can have taken a lock before an ended mount has fenced it. */
+    a->has_fenced |= has_lost_locks(a) && member && member->fences.count > 0;
     if (has_fencing(a) && member && member->role != MEMBER_LEAVING)
         return release(a, c->node, set_silent, true, 0);
     int rc = stop_mount(a, c->node);
@@ -229,12 +262,13 @@ static bool force_expiry(struct apply *a, uint64_t node)
 
 int apply_session_reopened(struct apply *a, uint64_t epoch, bool was_expired, bool is_new_life)
 {
+    lock_change_fn *lose = has_lost_locks(a) ? end_mount : free_locks;
     if (!was_expired)
-        return release(a, a->author, free_locks, 0, epoch - 1);
+        return release(a, a->author, lose, 0, epoch - 1);
     if (!has_fencing(a))
         return 0;
     int rc = is_new_life ? apply_orphans_author_restarted(a) : 0;
-    return rc ? rc : apply_locks_change(a, a->author, is_new_life ? free_locks : set_silent, false);
+    return rc ? rc : apply_locks_change(a, a->author, is_new_life ? lose : set_silent, false);
 }
 
 /* ---- members ---- */
@@ -283,10 +317,13 @@ int apply_fence(struct apply *a)
         return member ? EALREADY : ENOENT;
     const struct session *session = session_find(a->s->sessions, member->node);
     uint64_t epoch = session ? session->epoch : 0;
-    member->fences =
-        (struct fences){.freed_epoch = epoch, .is_host_fenced = true, .needs_mount = true};
-    int rc = force_expiry(a, member->node) ? release(a, member->node, remove_records, 0, epoch)
-                                           : apply_locks_change(a, member->node, remove_records, 0);
+    if (!has_lost_locks(a))
+        member->fences = (struct fences){0};
+    member->fences.freed_epoch = epoch;
+    member->fences.is_host_fenced = member->fences.needs_mount = true;
+    lock_change_fn *lose = has_lost_locks(a) ? end_mount : remove_records;
+    int rc = force_expiry(a, member->node) ? release(a, member->node, lose, 0, epoch)
+                                           : apply_locks_change(a, member->node, lose, 0);
     return rc ? rc : put_membership(a);
 }
 

@@ -13,6 +13,9 @@
  * file. Afterwards the service cannot remove or replace the file while another host holds a lock on
  * it, because many programs remove their lock file when they stop.
  *
+ * The locks of a mount that ends, or that `paxfs fence` stops, are revoked without a conflict
+ * (fs/lost_locks.h).
+ *
  * The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_FENCE_H
 #define FS_APPLY_APPLY_FENCE_H

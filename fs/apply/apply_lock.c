@@ -3,7 +3,10 @@
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
+#include "base/level.h"
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_bar.h"
+#include "fs/lost_locks.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/sessions.h"
@@ -14,10 +17,16 @@
  * ahead only while all are this host's, and nobody waits. That stays so: a term refuses the locks
  * of others. Only the host's own session may end meanwhile, which frees locks. */
 
+static bool has_lost_locks(const struct apply *a)
+{
+    return a->s->membership.level >= LEVEL_LOST_LOCKS;
+}
+
 /* The lock of the command, asked for in this slot. */
 static struct lock asked(const struct apply *a)
 {
     struct lock l = {.as = a->c->lock, .node = a->author, .slot = a->slot, .time_ns = a->time_ns};
+    l.device = has_lost_locks(a) ? a->c->device : 0;
     if (a->c->name_size)
         memcpy(l.unit, a->c->name, a->c->name_size);
     return l;
@@ -59,43 +68,68 @@ static int fence_owners(struct apply *a, uint64_t ino, struct lock_table *t)
 {
     struct membership *m = &a->s->membership;
     bool is_changed = false;
+    uint64_t ended = 0;
+    const struct lock *told = NULL;
     for (uint32_t i = 0; i < t->held_count; i++) {
         struct lock *l = &t->held[i];
         if (!(l->as.flags & FS_LOCK_REVOKED) || !(l->as.flags & FS_LOCK_SILENT))
             continue;
         l->as.flags &= ~(uint32_t)FS_LOCK_SILENT;
-        apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY,
-                                         .ino = ino,
-                                         .nonce = l->as.handle,
-                                         .node = l->node,
-                                         .is_revoked = true});
+        if (has_lost_locks(a) && (l->as.flags & FS_LOCK_EXCLUSIVE) &&
+            !(l->as.flags & FS_LOCK_RELEASED))
+            l->as.flags |= FS_LOCK_BARS;
+        if (l->as.flags & FS_LOCK_ENDED)
+            ended = l->node;
+        else if (!told || told->node != l->node || told->as.handle != l->as.handle)
+            apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY,
+                                             .ino = ino,
+                                             .nonce = l->as.handle,
+                                             .node = l->node,
+                                             .is_revoked = true});
+        told = l;
         uint32_t seat = membership_seat(m, l->node);
         if (seat < MEMBERS_MAX && lock_is_fencing(l)) {
-            /* The write buffer checks fences, so none may begin within a claim generation. */
-            DEBUG_ASSERT(!claims_find_host(a->s->claims, l->node));
+            /* The write buffer checks fences, so none may begin within a claim generation. The
+             * exception is explained in docs/internals/locks.md, "Ended mounts". */
+            DEBUG_ASSERT((l->as.flags & FS_LOCK_ENDED) || !claims_find_host(a->s->claims, l->node));
             is_changed |= fences_add(&m->members[seat].fences, lock_service(l));
             a->has_fenced = true;
         }
     }
+    if (ended)
+        apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY, .ino = ino, .node = ended});
     m->version += is_changed;
     return is_changed ? members_put(a->s) : 0;
 }
 
 /* Grant each waiting lock that has nothing in its way any more, then store the table. */
-static int finish(struct apply *a, uint64_t ino, struct lock_table *t)
+static int grant_and_store(struct apply *a, uint64_t ino, struct lock_table *t)
 {
     struct lock granted;
-    int rc = check_room(a); /* before anybody is told: grants take no more */
-    if (rc)
-        return rc;
-    while (lock_table_grant(t, a->slot, a->time_ns, &granted)) /* each time one waits no more */
+    while (lock_table_grant(t, a->slot, a->time_ns, &granted)) { /* each time one waits no more */
+        lost_locks_on_grant(t, &granted);
         apply_emit(a, (struct fs_change){.kind = FS_LOCK_GIVEN,
                                          .ino = ino,
                                          .nonce = granted.as.id,
                                          .node = granted.node});
-    rc = fence_owners(a, ino, t);
+    }
+    int rc = fence_owners(a, ino, t);
+    if (rc == 0)
+        rc = apply_prune_bars(a, ino, t);
     lock_table_prune(t);
+    if (has_lost_locks(a))
+        lost_locks_uncount(t);
     return rc ? rc : locks_store(a->s, ino);
+}
+
+static int finish(struct apply *a, uint64_t ino, struct lock_table *t)
+{
+    if (has_lost_locks(a)) {
+        lost_locks_uncount(t);
+        lost_locks_make_room(t);
+    }
+    int rc = check_room(a); /* before anybody is told: grants take no more */
+    return rc ? rc : grant_and_store(a, ino, t);
 }
 
 static int answer(struct apply *a, enum fs_lock_verdict verdict)
@@ -205,7 +239,9 @@ int apply_lock(struct apply *a)
         !old_rule_applies(a->s->membership.level, OLD_FLOCK_GETS_NEW_TIME))
         keep_time(t, &l);
     enum fs_lock_verdict verdict = FS_LOCK_GRANTED;
-    if (!lock_table_take(t, &l)) {
+    if (lock_table_take(t, &l)) {
+        lost_locks_on_grant(t, &l);
+    } else {
         if (a->term)
             rc = refuse_ahead(a, t, &l, &verdict);
         else
@@ -254,8 +290,13 @@ int apply_lock_drop(struct apply *a)
     int rc = load(a, &t);
     if (rc || a->c->lock.handle == 0)
         return rc;
-    if (has_releases(a))
+    if (a->c->lock.flags & FS_LOCK_ENDED) {
+        if (a->term) /* it can add a fence */
+            return ERESTART;
+        lost_locks_end_mount(t, a->author, a->c->lock.handle);
+    } else if (has_releases(a)) {
         lock_table_release_handle(t, a->author, a->c->lock.handle, a->c->lock.id);
+    }
     lock_table_drop(t, a->author, a->c->lock.handle);
     return finish(a, a->c->ino, t);
 }
@@ -325,6 +366,7 @@ int apply_lock_break(struct apply *a)
     if (rc)
         return rc;
     a->outcome->offset = lock_table_break(t, a->c->node);
+    lost_locks_lift_bars(t, a->c->node);
     tell_broken(a, t, a->c->node);
     return finish(a, a->c->ino, t);
 }
@@ -342,12 +384,12 @@ int apply_locks_change(struct apply *a, uint64_t node, lock_change_fn *change, u
 {
     uint64_t ino = 0;
     int rc;
-    while ((rc = locks_next(a->s, node, &ino)) == 0) { /* at most LOCKS_MAX */
+    while ((rc = locks_next(a->s, node, &ino)) == 0) {
         struct lock_table *t;
         rc = locks_load(a->s, ino, &t);
         if (rc == 0) {
             change(t, node, argument);
-            rc = finish(a, ino, t);
+            rc = grant_and_store(a, ino, t); /* the locks of a host that returns need no room */
         }
         if (rc)
             return rc;

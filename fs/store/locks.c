@@ -12,16 +12,18 @@
 enum {
     LOCKS_VERSION = 2,
     VERSION_WITH_UNITS = 3, /* of a table in which a lock has a unit */
+    VERSION_WITH_DEVICES = 4, /* of one in which a lock has a device; it has units too */
+    VERSION_WITH_UNCOUNTED = 3, /* of totals with `uncounted` */
     KEY_SIZE = 8,              /* inode number; 0: the totals */
     HEAD_SIZE = 1 + 2 * 4,     /* version, held, waiting */
-    LOCK_SIZE = 8 * 8 + 2 * 4 + LOCK_UNIT_SIZE, /* struct lock, at most */
-    TOTALS_SIZE = 1 + 2 * 4,   /* version, struct locks_totals */
+    LOCK_SIZE = 8 * 8 + 3 * 4 + LOCK_UNIT_SIZE, /* struct lock, at most */
+    TOTALS_SIZE = 1 + 3 * 4,   /* version, struct locks_totals; at most */
     EDGES_MAX = 1024,          /* in a search for deadlocks; more: none is found */
     TABLE_LOCKS_MAX = sizeof((struct lock_table *)0)->held / sizeof(struct lock) +
                       sizeof((struct lock_table *)0)->waits / sizeof(struct lock),
 };
 
-static_assert(HEAD_SIZE + LOCKS_PER_INODE_MAX * LOCK_SIZE < MIB, "a record has at most 1 MiB");
+static_assert(HEAD_SIZE + LOCK_RECORDS_MAX * LOCK_SIZE < MIB, "a record has at most 1 MiB");
 
 /* A waiting lock, and a held one that is in its way. */
 struct edge {
@@ -60,7 +62,9 @@ static void put_lock(struct writer *w, const struct lock *l, uint8_t version)
     write_u64(w, l->node);
     write_u64(w, l->slot);
     write_u64(w, l->time_ns);
-    if (version != VERSION_WITH_UNITS)
+    if (version == VERSION_WITH_DEVICES)
+        write_u32(w, l->device);
+    if (version < VERSION_WITH_UNITS)
         return;
     size_t size = strlen(l->unit);
     write_u8(w, (uint8_t)size);
@@ -79,7 +83,8 @@ static void get_lock(struct cursor *c, struct lock *l, uint8_t version)
     l->node = cursor_u64(c);
     l->slot = cursor_u64(c);
     l->time_ns = cursor_u64(c);
-    size_t size = version == VERSION_WITH_UNITS ? cursor_u8(c) : 0;
+    l->device = version == VERSION_WITH_DEVICES ? cursor_u32(c) : 0;
+    size_t size = version >= VERSION_WITH_UNITS ? cursor_u8(c) : 0;
     const uint8_t *unit = size ? cursor_bytes(c, size) : NULL;
     c->failed |= size >= sizeof l->unit;
     size = unit && !c->failed ? size : 0;
@@ -88,19 +93,23 @@ static void get_lock(struct cursor *c, struct lock *l, uint8_t version)
     l->unit[size] = '\0';
 }
 
-static bool has_unit(const struct lock *list, uint32_t count)
+/* The lowest version from @version on that can hold the locks in @list. */
+static uint8_t version_for(const struct lock *list, uint32_t count, uint8_t version)
 {
-    for (uint32_t i = 0; i < count; i++)
-        if (list[i].unit[0])
-            return true;
-    return false;
+    for (uint32_t i = 0; i < count; i++) {
+        if (list[i].device)
+            return VERSION_WITH_DEVICES;
+        if (list[i].unit[0] && version < VERSION_WITH_UNITS)
+            version = VERSION_WITH_UNITS;
+    }
+    return version;
 }
 
 static size_t table_encode(const struct lock_table *t, uint8_t *bytes, size_t room)
 {
     struct writer w = writer_of(bytes, room);
-    bool has_units = has_unit(t->held, t->held_count) || has_unit(t->waits, t->wait_count);
-    uint8_t version = has_units ? VERSION_WITH_UNITS : LOCKS_VERSION;
+    uint8_t version = version_for(t->held, t->held_count, LOCKS_VERSION);
+    version = version_for(t->waits, t->wait_count, version);
     write_u8(&w, version);
     write_u32(&w, t->held_count);
     write_u32(&w, t->wait_count);
@@ -118,8 +127,8 @@ static int table_decode(MDB_val value, struct lock_table *t)
     uint8_t version = cursor_u8(&c);
     t->held_count = cursor_u32(&c);
     t->wait_count = cursor_u32(&c);
-    if ((version != LOCKS_VERSION && version != VERSION_WITH_UNITS) ||
-        t->held_count > LOCKS_PER_INODE_MAX ||
+    if (version < LOCKS_VERSION || version > VERSION_WITH_DEVICES ||
+        t->held_count > LOCK_RECORDS_MAX ||
         t->wait_count > LOCKS_PER_INODE_MAX / LOCK_WAIT_COST)
         return -EBADMSG;
     for (uint32_t i = 0; i < t->held_count; i++)
@@ -170,7 +179,8 @@ int locks_read_totals(const struct store *s, MDB_txn *txn, struct locks_totals *
     uint8_t version = cursor_u8(&c);
     totals->cost = cursor_u32(&c);
     totals->waits = cursor_u32(&c);
-    return version == LOCKS_VERSION && cursor_done(&c) ? 0 : -EBADMSG;
+    totals->uncounted = version == VERSION_WITH_UNCOUNTED ? cursor_u32(&c) : 0;
+    return (version == LOCKS_VERSION || totals->uncounted) && cursor_done(&c) ? 0 : -EBADMSG;
 }
 
 static int put(struct store *s, uint64_t ino, const void *bytes, size_t size)
@@ -196,11 +206,13 @@ static int put_totals(struct store *s, const struct locks_totals *totals)
 {
     uint8_t bytes[TOTALS_SIZE];
     struct writer w = writer_of(bytes, sizeof bytes);
-    write_u8(&w, LOCKS_VERSION);
+    write_u8(&w, totals->uncounted ? VERSION_WITH_UNCOUNTED : LOCKS_VERSION);
     write_u32(&w, totals->cost);
     write_u32(&w, totals->waits);
+    if (totals->uncounted)
+        write_u32(&w, totals->uncounted);
     ASSERT(!w.failed);
-    return totals->cost ? put(s, 0, bytes, w.size) : remove_record(s, 0);
+    return totals->cost || totals->uncounted ? put(s, 0, bytes, w.size) : remove_record(s, 0);
 }
 
 uint32_t locks_count_searched(const struct lock_table *t)
@@ -213,7 +225,8 @@ uint32_t locks_count_searched(const struct lock_table *t)
 
 static struct locks_totals totals_of(const struct lock_table *t)
 {
-    return (struct locks_totals){.cost = lock_table_cost(t), .waits = locks_count_searched(t)};
+    uint32_t cost = lock_table_cost(t);
+    return (struct locks_totals){cost, locks_count_searched(t), lock_table_size(t) - cost};
 }
 
 int locks_load(struct store *s, uint64_t ino, struct lock_table **table)
@@ -227,6 +240,8 @@ int locks_load(struct store *s, uint64_t ino, struct lock_table **table)
 int locks_check_room(const struct store *s, uint32_t file_max, uint32_t max)
 {
     uint32_t before = s->locks->before.cost, cost = lock_table_cost(&s->locks->table);
+    if (lock_table_size(&s->locks->table) > LOCK_RECORDS_MAX)
+        return ENOLCK;
     if (cost <= before)
         return 0;
     struct locks_totals totals;
@@ -242,16 +257,18 @@ int locks_store(struct store *s, uint64_t ino)
     struct locks_scratch *k = s->locks;
     struct locks_totals totals, own = totals_of(&k->table);
     /* Other hosts change the totals too: they are not this layer's (fs/writebehind/write_buffer.h). */
-    bool has_changed = !s->over && (own.cost != k->before.cost || own.waits != k->before.waits);
+    bool has_changed = !s->over && (own.cost != k->before.cost || own.waits != k->before.waits ||
+                                    own.uncounted != k->before.uncounted);
     int rc = has_changed ? locks_read_totals(s, s->txn, &totals) : 0;
     if (rc == 0 && has_changed) {
         totals.cost += own.cost - k->before.cost;
         totals.waits += own.waits - k->before.waits;
+        totals.uncounted += own.uncounted - k->before.uncounted;
         rc = put_totals(s, &totals);
     }
     if (rc)
         return rc;
-    if (own.cost == 0)
+    if (lock_table_size(&k->table) == 0)
         return remove_record(s, ino);
     return put(s, ino, k->bytes, table_encode(&k->table, k->bytes, sizeof k->bytes));
 }

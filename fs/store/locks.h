@@ -20,6 +20,7 @@ void locks_scratch_free(struct locks_scratch *scratch);
 struct locks_totals {
     uint32_t cost;
     uint32_t waits; /* of fcntl locks, as a search for deadlocks looks at them */
+    uint32_t uncounted; /* records with FS_LOCK_UNCOUNTED */
 };
 
 /* The table of @ino, empty if it has none: the store's own, until the next call. 0 or -errno. */

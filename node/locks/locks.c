@@ -21,6 +21,7 @@ struct listing {
     struct store_reader *reader;
     struct buffer entries;
     uint32_t count;  /* LOCKS_MAX at most: one answer has room for all */
+    uint32_t room;   /* for the locks that do not count toward that limit */
     uint64_t now_ns; /* wall clock, as in the time of a lock */
 };
 
@@ -70,6 +71,23 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
     pack_key_text(b, "unit", l->unit[0] ? l->unit : NULL);
 }
 
+static void take_room(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    (void)ino, (void)is_held;
+    struct listing *list = context;
+    list->room -= list->room > 0 && !(l->as.flags & FS_LOCK_UNCOUNTED);
+}
+
+static void list_stored(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    struct listing *list = context;
+    bool is_uncounted = l->as.flags & FS_LOCK_UNCOUNTED;
+    uint32_t before = list->count;
+    if (list->count < LOCKS_MAX && (!is_uncounted || list->room > 0))
+        list_one(context, ino, l, is_held);
+    list->room -= is_uncounted && list->count > before;
+}
+
 static void list_local(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     const struct listing *list = context;
@@ -91,7 +109,10 @@ static int read_locks(struct listing *list)
     if (rc < 0)
         return rc;
     list->reader = reader;
-    rc = store_locks(reader, list_one, list);
+    list->room = LOCKS_MAX;
+    rc = store_locks(reader, take_room, list);
+    if (rc == 0)
+        rc = store_locks(reader, list_stored, list);
     if (rc == 0 && list->host->mount.frontend) {
         rc = store_locks(reader, list_dependents, list);
         frontend_list_local_waits(list->host->mount.frontend, list_local, list);

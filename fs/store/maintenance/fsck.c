@@ -443,6 +443,7 @@ static int on_locks(void *context, uint64_t ino, const struct lock_table *t)
     (void)ino;
     struct check *k = context;
     k->locked.cost += lock_table_cost(t);
+    k->locked.uncounted += lock_table_size(t) - lock_table_cost(t);
     k->locked.waits += locks_count_searched(t);
     return 0;
 }
@@ -456,6 +457,7 @@ static void judge_locks(struct check *k)
         return;
     }
     judge_number(k, "locks", k->locked.cost, counted.cost);
+    judge_number(k, "lost locks", k->locked.uncounted, counted.uncounted);
     judge_number(k, "processes waiting for locks", k->locked.waits, counted.waits);
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "fs/lost_locks.h"
 #include "fs/store/locks.h"
 #include "fs/store/reader.h"
 
@@ -95,6 +96,33 @@ int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t ser
     if (!table)
         return -ENOMEM;
     int rc = locks_walk(r->s, r->txn, table, find_successor, &(struct predecessor){node, service});
+    free(table);
+    return rc;
+}
+
+struct bar_listing {
+    uint64_t node;
+    void (*each)(void *context, uint64_t ino);
+    void *context;
+};
+
+static int list_if_barred(void *context, uint64_t ino, const struct lock_table *table)
+{
+    const struct bar_listing *l = context;
+    if (lost_locks_find_bar(table, l->node, nullptr) != LOCK_BAR_NONE)
+        l->each(l->context, ino);
+    return 0;
+}
+
+int store_barred_files(struct store_reader *r, uint64_t node,
+                       void (*each)(void *context, uint64_t ino), void *context)
+{
+    ASSERT(r->is_open);
+    struct lock_table *table = malloc(sizeof *table);
+    if (!table)
+        return -ENOMEM;
+    int rc =
+        locks_walk(r->s, r->txn, table, list_if_barred, &(struct bar_listing){node, each, context});
     free(table);
     return rc;
 }

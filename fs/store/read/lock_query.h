@@ -27,5 +27,8 @@ int store_locks(struct store_reader *r,
 int store_file_locks(struct store_reader *r, uint64_t ino,
                      void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),
                      void *context);
+/* Each file from which a lost lock bars @node (fs/lost_locks.h). 0 or -errno. */
+int store_barred_files(struct store_reader *r, uint64_t node,
+                       void (*each)(void *context, uint64_t ino), void *context);
 
 #endif
