@@ -207,6 +207,8 @@ struct frontend_view {
     uint64_t requests;     /* since the start */
     uint64_t notify_queued;
     uint64_t fence_refusals; /* calls that failed because of a fence */
+    pid_t old_holder;        /* a process that is fenced for a lock of an ended mount; 0: none */
+    uint64_t old_ino;        /* the file of that lock */
     bool is_fenced;          /* `paxfs fence` has stopped the mount */
     bool has_fallen_back;    /* the mount is read-only and may be outdated */
     bool is_taken_over;      /* from a previous daemon */

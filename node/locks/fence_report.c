@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fs/store/read/lock_query.h"
 #include "state/setting_table.h"
@@ -48,10 +49,13 @@ struct search {
 static void find_first(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     struct search *search = context;
-    if (search->ino == 0 && is_held && l->node == search->node && lock_is_fencing(l))
+    if (search->ino == 0 && is_held && l->node == search->node && lock_is_fencing(l) &&
+        !(l->as.flags & FS_LOCK_ENDED))
         *search = (struct search){l->node, ino, *l};
 }
 
+/* The fence for a lock of an ended mount is reported only once its holder is found. After a reboot,
+ * it ends without any effect. */
 bool fence_report_services(const struct host *h, char *text, size_t size)
 {
     const struct fences own = own_fences(h);
@@ -60,17 +64,26 @@ bool fence_report_services(const struct host *h, char *text, size_t size)
     char others[48] = "";
     if (own.count == 0 || !h->mount.frontend)
         return false;
-    if (store_look(h->store, &reader) == 0) {
-        (void)store_locks(reader, find_first, &first);
+    const struct frontend_view view = view_of(h);
+    if (view.old_holder) {
+        const struct service holder = service_of_thread(view.old_holder);
+        first.ino = view.old_ino;
+        first.lock.as.pid = (uint32_t)view.old_holder;
+        memcpy(first.lock.unit, holder.unit, sizeof holder.unit);
+    } else if (store_look(h->store, &reader) == 0) {
+        int rc = store_locks(reader, find_first, &first);
         store_look_end(reader);
+        if (rc == 0 && first.ino == 0)
+            return false;
     }
     if (own.count > 1)
         snprintf(others, sizeof others, " (one of %u fenced services)", own.count);
     const char *service = first.lock.unit[0] ? first.lock.unit : "its service";
     snprintf(text, size,
              "process %" PRIu32 " lost its lock on inode %" PRIu64
-             " to another host, so changes by %s fail with EIO%s",
+             " %s, so changes by %s fail with EIO%s",
              first.lock.as.pid, first.ino,
+             view.old_holder ? "when an earlier mount ended" : "to another host",
              own.services[0] == SERVICE_ANY ? "all programs on this host" : service, others);
     return true;
 }

@@ -111,12 +111,13 @@ static void pack_services(struct buffer *b, const struct host *h, const struct m
 {
     struct fenced_units units = {.node = member->node};
     struct store_reader *reader;
-    if (member->fences.count > 0 && store_look(h->store, &reader) == 0) {
+    const bool is_listed = !member->fences.needs_mount; /* otherwise its whole mount is stopped */
+    if (is_listed && member->fences.count > 0 && store_look(h->store, &reader) == 0) {
         (void)store_locks(reader, add_unit, &units);
         store_look_end(reader);
     }
     size_t list = pack_begin(b, "services");
-    if (fences_cover(&member->fences, SERVICE_ANY))
+    if (is_listed && fences_cover(&member->fences, SERVICE_ANY))
         pack_text(b, "all programs");
     for (uint32_t i = 0; i < units.count; i++)
         pack_text(b, units.names[i]);

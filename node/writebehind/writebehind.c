@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/store/claims.h"
@@ -348,7 +349,10 @@ static struct request *new_drop(struct writebehind *w, uint64_t number)
     struct fs_command c;
     if (writebehind_read_change(w, number, &time_ns, &c) < 0 || c.op != FS_LOCK)
         return NULL;
-    const struct fs_command drop = {.op = FS_LOCK_DROP, .ino = c.ino, .lock.handle = c.lock.handle};
+    struct fs_command drop = {.op = FS_LOCK_DROP, .ino = c.ino, .lock.handle = c.lock.handle};
+    /* No program was told of this lock, but an earlier one of its handle must keep its fence. */
+    if (store_level(w->edges.store) >= LEVEL_LOST_LOCKS)
+        drop = (struct fs_command){.op = FS_UNLOCK, .ino = c.ino, .lock = c.lock};
     struct request *r = calloc(1, sizeof *r);
     ASSERT(r);
     r->complete = free_drop;

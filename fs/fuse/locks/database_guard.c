@@ -7,6 +7,7 @@
 
 #include <linux/fuse.h>
 
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/frontend_translate.h"
@@ -86,6 +87,8 @@ static uint64_t examine_main_file(uint64_t dir, const char *name, struct holding
 static bool has_ended_connection(const struct holding *h, uint64_t ino, const char *name)
 {
     struct frontend *f = h->frontend;
+    if (store_level(f->config.store) >= LEVEL_LOST_LOCKS) /* a fence stops the process instead */
+        return false;
     struct database_names *names = &f->database_names;
     struct searched_process *entry =
         &names->searched[(ino + h->pid) % ARRAY_COUNT(names->searched)];

@@ -100,8 +100,12 @@ static void on_current(struct request *request, int error, struct store_reader *
 void fencing_begin(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
-    if (f->config.resumes)
+    fencing_on_mount_ended(f);
+    if (f->config.resumes) {
+        fencing_on_revoked(f, 0);
         return;
+    }
+    s->ended.last_handle = atomic_load(f->handles);
     atomic_store(&s->is_new_mount, true);
     s->first_read.run = on_current;
     frontend_ref(f);
@@ -149,6 +153,7 @@ bool fencing_tick(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
     fencing_release_held(f);
+    fencing_tick_ended(f);
     if (!is_current(f))
         return false;
     pthread_mutex_lock(&s->lock);

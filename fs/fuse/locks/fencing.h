@@ -9,7 +9,11 @@
  * It ends a fence once the service has unlocked or closed its revoked locks. Before that, the
  * kernel must write back all modified pages, and all earlier calls must end, so that the fence
  * refuses them. A call that began after the release is held until the fence has ended: it may
- * belong to the service's next instance, which must not fail. */
+ * belong to the service's next instance, which must not fail.
+ *
+ * No close is reported for the locks of an earlier mount, so the mount searches for their
+ * descriptors. A refused call fails only after a search that began later. Otherwise it is submitted
+ * again, so a service that has been restarted sees no error. */
 #ifndef FS_FUSE_LOCKS_FENCING_H
 #define FS_FUSE_LOCKS_FENCING_H
 
@@ -46,5 +50,16 @@ void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t
 void fencing_on_lock_closed(struct frontend *f, uint64_t ino, uint64_t number);
 /* An unlock or a close has been applied, and may have released a revoked lock. Any thread. */
 void fencing_on_unlocked(struct frontend *f);
+/* A lock on @ino has been revoked. With 0, the store may have any revoked locks. */
+void fencing_on_revoked(struct frontend *f, uint64_t ino);
+
+/* ---- ended mounts; any thread ---- */
+
+/* The store may have further locks of an ended mount. */
+void fencing_on_mount_ended(struct frontend *f);
+/* @l is a lock on @ino that this host has lost with an earlier mount, and has not released. */
+bool fencing_is_of_ended_mount(struct frontend *f, uint64_t ino, const struct lock *l);
+/* Returns a process that still has the file of such a lock open, and sets @ino; or returns 0. */
+pid_t fencing_find_holder(struct frontend *f, uint64_t *ino);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/lock_order.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -59,6 +60,11 @@ void fencing_name_owner(struct call *c)
     memcpy(c->u.lock.unit, owner->unit, sizeof owner->unit);
 }
 
+static bool precedes_loss(const struct call *c)
+{
+    return !c->is_lock && fencing_precedes_loss(c->frontend, c->u.change.ino, c->fence.handle);
+}
+
 /* A change by an unidentified caller, such as a loop device, belongs to the opener of its handle.
  * An identified caller takes precedence, because descriptors are passed between services. */
 static void name_service(struct call *c)
@@ -73,10 +79,23 @@ static void name_service(struct call *c)
         c->fence.service = service;
     command.has_service = c->fence.is_named = true;
     command.service = c->fence.service;
+    if (precedes_loss(c))
+        command.through = c->fence.handle;
     atomic_store(&c->fence.named_service, command.service);
     rc = request_encode(&c->request, &command);
     ASSERT(rc == 0); /* the command cannot be submitted otherwise */
     free(bytes);
+}
+
+/* The node keeps the bytes of a command that fails. */
+static void submit_named(struct call *c)
+{
+    if (c->fence.number && store_level(c->frontend->config.store) >= LEVEL_LOST_LOCKS) {
+        c->fence.bytes = malloc(c->request.size);
+        ASSERT(c->fence.bytes);
+        memcpy(c->fence.bytes, c->request.bytes, c->request.size);
+    }
+    call_submit(c);
 }
 
 /* ---- held calls ---- */
@@ -120,12 +139,15 @@ static void release_held(struct frontend *f, uint64_t ino, uint64_t known_ns)
     struct fence_state *s = &f->fencing;
     struct call *released = NULL, *c, *next;
     uint64_t now_ns = clock_now_ns();
+    /* Read before the store, which then has the releases of that round. */
+    const uint64_t searched_ns = atomic_load(&s->ended.searched_ns);
     pthread_mutex_lock(&s->lock);
     if (s->held && !atomic_load(&f->stopping))
         fencing_follow_store_locked(f);
     LL_FOREACH_SAFE2(s->held, c, next, later)
     {
-        c->fence.are_closes_known |= c->fence.held_ns <= known_ns;
+        c->fence.are_closes_known |=
+            c->fence.held_ns <= (c->fence.ended_news ? searched_ns : known_ns);
         if (stays_held_locked(f, c, now_ns))
             continue;
         LL_DELETE2(s->held, c, later);
@@ -137,7 +159,7 @@ static void release_held(struct frontend *f, uint64_t ino, uint64_t known_ns)
         c->later = NULL;
         c->request.skips_room_wait = true;
         atomic_store(&c->fence.awaits_end, false);
-        call_submit(c);
+        submit_named(c);
     }
 }
 
@@ -156,6 +178,7 @@ static bool hold(struct frontend *f, struct call *c, uint64_t now_ns)
         !fences_refuse(&s->own, c->fence.service))
         return false;
     c->fence.held_ns = now_ns;
+    c->fence.ended_news = 0;
     c->fence.are_closes_known = false;
     LL_APPEND2(s->held, c, later);
     request_set_wait(&c->request, WAIT_FENCE);
@@ -170,8 +193,29 @@ static void submit_with_service(struct call *c)
     if (hold(f, c, now_ns))
         closes_await(f, 0, now_ns, release_held); /* a different worker may have read the close */
     else
-        call_submit(c);
+        submit_named(c);
     frontend_unref(f);
+}
+
+/* The refusal of @c may be due to a lock of an ended mount whose file is closed by now. Returns
+ * true if @c is held until a round has found that out. It is then submitted again, as @bytes. */
+static bool hold_for_round(struct call *c, uint8_t *bytes)
+{
+    struct frontend *f = c->frontend;
+    struct fence_state *s = &f->fencing;
+    LOCK_UNTIL_RETURN(s);
+    const uint64_t news = atomic_load(&s->ended.news);
+    if (!fencing_may_have_ended_locks(f) || c->fence.ended_news == news ||
+        atomic_load(&f->stopping) || !atomic_load(&c->is_claimable))
+        return false;
+    c->request.bytes = bytes;
+    c->fence.ended_news = news;
+    c->fence.held_ns = clock_now_ns();
+    c->fence.are_closes_known = false;
+    atomic_store(&s->ended.wanted_ns, c->fence.held_ns);
+    LL_APPEND2(s->held, c, later);
+    request_set_wait(&c->request, WAIT_FENCE);
+    return true;
 }
 
 void fencing_submit(struct call *c)
@@ -180,7 +224,7 @@ void fencing_submit(struct call *c)
         c->request.complete(&c->request, -EIO, NULL);
         return;
     }
-    if (!atomic_load(&fencing_follow_membership(c->frontend)->is_any)) {
+    if (!atomic_load(&fencing_follow_membership(c->frontend)->is_any) && !precedes_loss(c)) {
         call_submit(c);
         return;
     }
@@ -214,7 +258,20 @@ static void note_refusal(const struct call *c)
 bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outcome)
 {
     static const struct fs_outcome refused = {.error = EIO};
-    struct fence_state *s = &c->frontend->fencing;
+    struct frontend *f = c->frontend;
+    struct fence_state *s = &f->fencing;
+    uint8_t *bytes = c->fence.bytes;
+    c->fence.bytes = nullptr;
+    if (bytes && error == 0 && (*outcome)->error == EIO && !c->request.bytes) {
+        frontend_ref(f); /* another thread may end the call as soon as it is held */
+        bool is_held = hold_for_round(c, bytes);
+        if (is_held)
+            fencing_begin_round(f);
+        frontend_unref(f);
+        if (is_held)
+            return true;
+    }
+    free(bytes);
     if (error < 0)
         return false;
     if ((*outcome)->error == FS_NEEDS_SERVICE) {

@@ -17,6 +17,15 @@ void fencing_follow_store_locked(struct frontend *f);
 /* Returns the number of a call that came no earlier than the release of the last revoked lock of
  * the fence @service, or UINT64_MAX if the program may still rely on one of them. */
 uint64_t fencing_closed_by_locked(struct frontend *f, uint16_t service);
+/* The descriptor @handle of @ino may be older than the loss of a lock on that file. */
+bool fencing_precedes_loss(const struct frontend *f, uint64_t ino, uint64_t handle);
+
+/* ---- fencing_ended.c ---- */
+
+bool fencing_may_have_ended_locks(const struct frontend *f);
+/* Does nothing while a round is running. */
+void fencing_begin_round(struct frontend *f);
+void fencing_tick_ended(struct frontend *f);
 
 /* ---- fencing_calls.c ---- */
 

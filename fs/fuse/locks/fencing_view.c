@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/lock_order.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/store/read/lock_query.h"
@@ -55,15 +56,18 @@ static void add_revoked(void *context, uint64_t ino, const struct lock *l, bool 
     struct fence_state *s = &f->fencing;
     if (!is_held || l->node != f->config.node_id || !lock_is_fencing(l))
         return;
+    bool is_ended = fencing_is_of_ended_mount(f, ino, l);
+    if (is_ended && !fencing_may_have_ended_locks(f)) /* as after a rise of the feature level */
+        atomic_fetch_add(&s->ended.news, 1);
     s->revoked = reallocarray(s->revoked, s->revoked_count + 1, sizeof *s->revoked);
     ASSERT(s->revoked);
     s->revoked[s->revoked_count++] =
         (struct revoked_lock){locked_key_of(ino, &l->as), lock_service(l),
-                              l->as.flags & FS_LOCK_RELEASED ? l->as.id : UINT64_MAX};
+                              l->as.flags & FS_LOCK_RELEASED ? l->as.id : UINT64_MAX, is_ended};
 }
 
 /* Reads the epoch and the revoked locks in one transaction. Within an epoch, the locks change only
- * together with the membership, or by an unlock of this mount. */
+ * together with the membership, or with a call of fencing_on_unlocked(). */
 void fencing_follow_store_locked(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
@@ -94,7 +98,7 @@ uint64_t fencing_closed_by_locked(struct frontend *f, uint16_t service)
         const struct revoked_lock *l = &s->revoked[i];
         if (!fence_covers(service, l->service))
             continue;
-        uint64_t close = locked_has(f->locked, l->key)
+        uint64_t close = l->is_ended || locked_has(f->locked, l->key)
                              ? UINT64_MAX
                              : atomic_load(&s->closes[l->key.ino % FENCE_CLOSE_BUCKETS]);
         close = l->released_by < close ? l->released_by : close;
@@ -122,4 +126,31 @@ void fencing_on_lock_closed(struct frontend *f, uint64_t ino, uint64_t number)
 void fencing_on_unlocked(struct frontend *f)
 {
     atomic_store(&f->fencing.has_unlocked, true);
+}
+
+/* ---- descriptors that a bar refuses (fs/apply/apply_bar.h) ---- */
+
+static void note_loss(void *frontend, uint64_t ino)
+{
+    struct frontend *f = frontend;
+    atomic_store(&f->fencing.losses[ino % FENCE_LOSS_BUCKETS], atomic_load(f->handles));
+}
+
+void fencing_on_revoked(struct frontend *f, uint64_t ino)
+{
+    struct store_reader *reader;
+    if (store_level(f->config.store) < LEVEL_LOST_LOCKS)
+        return;
+    if (ino) {
+        note_loss(f, ino);
+    } else if (store_look(f->config.store, &reader) == 0) {
+        (void)store_barred_files(reader, f->config.node_id, note_loss, f);
+        store_look_end(reader);
+    }
+}
+
+bool fencing_precedes_loss(const struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    return ino && handle &&
+           HANDLE_NUMBER(handle) <= atomic_load(&f->fencing.losses[ino % FENCE_LOSS_BUCKETS]);
 }

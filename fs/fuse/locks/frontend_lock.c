@@ -9,6 +9,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
@@ -175,6 +176,8 @@ static struct call *encode_lock(struct call *c)
                                  .lock = c->u.lock.as,
                                  .name = c->u.lock.unit,
                                  .name_size = (uint32_t)strlen(c->u.lock.unit)};
+    if (store_level(c->frontend->config.store) >= LEVEL_LOST_LOCKS)
+        command.device = c->frontend->device_minor;
     int rc = request_encode(&c->request, &command);
     ASSERT(rc == 0);
     c->fence.is_named = false;
@@ -648,7 +651,11 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
         answer_queued(f, change->nonce, EAGAIN);
     } else if (change->kind == FS_LOCK_DOUBTED) {
         locks_confirm(f, change->ino, change->slot);
+    } else if (change->kind == FS_LOCK_TAKEN_AWAY && change->nonce == 0) {
+        fencing_on_mount_ended(f);
     } else if (change->kind == FS_LOCK_TAKEN_AWAY) {
+        if (change->is_revoked)
+            fencing_on_revoked(f, change->ino);
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
         locked_break(f->locked, change->ino, change->nonce,
                      change->is_revoked ? FS_LOCK_REVOKED : 0);
@@ -673,6 +680,8 @@ void locks_on_installed(struct frontend *f)
         (void)store_locks(reader, note_broken, f);
         store_look_end(reader);
     }
+    fencing_on_revoked(f, 0);
+    fencing_on_mount_ended(f);
     locks_follow_losses(f);
     locked_lose(f->locked, fencing_freed_epoch(f));
     ask_again(f, false);
@@ -718,8 +727,11 @@ void locks_end(struct frontend *f)
 {
     struct locked_key key;
     while (locked_take(f->locked, &key)) {
+        bool fences = store_level(f->config.store) >= LEVEL_LOST_LOCKS;
         const struct fs_command drop = {
-            .op = FS_LOCK_DROP, .ino = key.ino, .lock.handle = key.handle};
+            .op = FS_LOCK_DROP,
+            .ino = key.ino,
+            .lock = {.handle = key.handle, .flags = fences ? FS_LOCK_ENDED : 0}};
         f->config.backend.submit(f->config.backend.context,
                                  &order_new(NULL, &drop, NULL, NULL)->request);
     }
@@ -751,7 +763,7 @@ static void close_if_dead(struct leftovers *all, uint64_t ino, const struct lock
 {
     struct frontend *f = all->frontend;
     if (lock_is_fencing(l) || (l->as.flags & FS_LOCK_RELEASED) ||
-        locked_has(f->locked, locked_key_of(ino, &l->as)))
+        fencing_is_of_ended_mount(f, ino, l) || locked_has(f->locked, locked_key_of(ino, &l->as)))
         return;
     struct fs_lock lock = l->as;
     lock.flags &= FS_LOCK_REQUEST_BITS;

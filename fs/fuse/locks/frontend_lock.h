@@ -29,7 +29,7 @@ void locks_interrupt(struct frontend *f);
 void locks_settle(struct frontend *f);
 /* Only the part of that for revoked and broken locks. For a new mount, once its store is current. */
 void locks_end_dead(struct frontend *f);
-/* Drop every lock that is still held through this frontend. */
+/* Gives up every lock that is still held through this frontend. Its owner is fenced. */
 void locks_end(struct frontend *f);
 
 #endif

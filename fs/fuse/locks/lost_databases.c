@@ -28,13 +28,14 @@ struct own_locks {
     struct own_lock {
         uint64_t ino;
         struct fs_lock lock;
-    } * list;
+    } *list;
 };
 
 static void add_own_lock(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     struct own_locks *r = context;
-    if (!is_held || l->node != r->node || (l->as.flags & (FS_LOCK_FLOCK | FS_LOCK_RELEASED)))
+    if (!is_held || l->node != r->node ||
+        (l->as.flags & (FS_LOCK_FLOCK | FS_LOCK_RELEASED | FS_LOCK_ENDED)))
         return;
     r->list = reallocarray(r->list, r->count + 1, sizeof *r->list);
     ASSERT(r->list); /* without the record, commits could be lost */

@@ -594,6 +594,7 @@ void frontend_view(struct frontend *f, struct frontend_view *view)
                                    .requests = atomic_load(&f->requests),
                                    .notify_queued = notify_count(f->inodes.notify)};
     view->fence_refusals = atomic_load(&f->fencing.refused_count);
+    view->old_holder = fencing_find_holder(f, &view->old_ino);
     view->is_fenced = atomic_load(&f->fencing.is_stopped) || fencing_is_mount_fenced(f);
     view->has_fallen_back = has_fallen_back(f);
     view->is_taken_over = f->config.resumes;

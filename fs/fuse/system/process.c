@@ -10,9 +10,12 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/libc.h"
+#include "base/limits.h"
 #include "base/privileges.h"
 #include "fs/fuse/system/caller.h"
 
@@ -139,6 +142,20 @@ bool process_has_exited(uint64_t process)
         identity_of(pid, stat) != process || (is_zombie && stat_field(stat, STAT_THREADS) <= 1);
     free(stat);
     return has_exited;
+}
+
+uint64_t process_start_time_ns(pid_t pid)
+{
+    struct timespec uptime;
+    char *stat = caller_read_file(pid, "stat");
+    if (!stat)
+        return 0;
+    const uint64_t ticks = stat_field(stat, STAT_START_TIME);
+    free(stat);
+    clock_gettime(CLOCK_BOOTTIME, &uptime);
+    const uint64_t boot_ns =
+        clock_wall_ns() - (uint64_t)uptime.tv_sec * NS_PER_S - (uint64_t)uptime.tv_nsec;
+    return boot_ns + ticks * (NS_PER_S / (uint64_t)sysconf(_SC_CLK_TCK));
 }
 
 /* Returns 0 if it is unknown. Unlike `stat`, `status` does not wait for an execve(). */

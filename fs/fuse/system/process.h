@@ -21,6 +21,8 @@ bool process_id_has_thread(pid_t pid, pid_t thread);
 bool process_is_running(uint64_t process);
 /* Returns true once @process has also unmapped and closed its files. */
 bool process_has_exited(uint64_t process);
+/* Returns the wall clock time at which the process @pid has started, or 0. */
+uint64_t process_start_time_ns(pid_t pid);
 /* Returns true if @thread belongs to @process or to one of its descendants. Does not wait. */
 bool process_is_ancestor(uint64_t process, pid_t thread);
 /* Returns true if a signal has made @thread exit. It must have begun to exit, and then the function

@@ -9,12 +9,14 @@
 #include "fs/fuse/tables/locked.h"
 #include "fs/request.h"
 
-enum { FENCE_CLOSE_BUCKETS = 251 }; /* a prime, so that inode numbers with any stride spread */
+/* Primes, so that inode numbers with any stride spread. */
+enum { FENCE_CLOSE_BUCKETS = 251, FENCE_LOSS_BUCKETS = 4093 };
 
 struct revoked_lock {
     struct locked_key key;
     uint16_t service;
     uint64_t released_by; /* the number of the call that released it; UINT64_MAX: none has */
+    bool is_ended;        /* its mount has ended, and it is not released */
 };
 
 /* fs/fuse/locks/refused_handles.h */
@@ -31,6 +33,22 @@ struct refused_handles {
 struct fence_ending {
     struct fences services; /* none: no end is in progress */
     uint64_t epoch;
+};
+
+/* fs/fuse/locks/fencing_ended.c */
+struct ended_locks {
+    uint64_t last_handle; /* of the earlier mounts; 0 after a takeover */
+    /* Counts the events after which the store can have more of these locks. */
+    _Atomic uint64_t news;
+    /* Its value before the last round, and before the last one that found no lock. */
+    _Atomic uint64_t searched_news, settled_news;
+    _Atomic uint32_t steps;       /* unfinished steps of the round; 0: none is running */
+    _Atomic uint64_t began_ns;    /* of the last round */
+    _Atomic uint64_t searched_ns; /* the beginning of the last round that has ended */
+    _Atomic uint64_t wanted_ns;   /* a call waits for a round that begins after this time */
+    /* Under the lock of struct fence_state: a process that has such a file open, or 0. */
+    pid_t holder;
+    uint64_t held_ino;
 };
 
 enum { DRAINS_MAX = 256 };
@@ -61,7 +79,10 @@ struct fence_state {
     _Atomic uint64_t refused_count;
     /* The number of the latest call that may have closed a lock, by inode number. */
     _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];
+    /* The last handle before the latest loss of a lock, by inode number. */
+    _Atomic uint64_t losses[FENCE_LOSS_BUCKETS];
     struct request first_read, command;
+    struct ended_locks ended;
     struct fence_ending ending;
     struct drain drains[DRAINS_MAX];
     struct refused_handles refused_handles;
