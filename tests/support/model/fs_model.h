@@ -32,8 +32,10 @@ void model_remove_member(struct model *m, uint64_t node, uint64_t leaves_ns);
 
 enum model_fence {
     MODEL_NO_FENCE,
+    MODEL_BARRED_FILE,
     MODEL_FENCED_FILE,
     MODEL_FENCED_SERVICE,
+    MODEL_ENDED_MOUNT, /* the service is fenced for a lock that it has lost with its mount */
     MODEL_FENCED_HOST,
     MODEL_REMOVED_HOST,
     MODEL_FENCES,
