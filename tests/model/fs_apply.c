@@ -677,6 +677,9 @@ static bool lacks_rare_situation(void)
 {
     if (level >= LEVEL_ABSENT_FILES && reached.reclaimed_files < RARE_MIN)
         return true;
+    if (level >= LEVEL_LOST_LOCKS && (reached.fenced[MODEL_BARRED_FILE] < RARE_MIN ||
+                                      reached.fenced[MODEL_ENDED_MOUNT] < RARE_MIN))
+        return true;
     return level >= LEVEL_FIFTEENTH &&
            (reached.fenced[MODEL_FENCED_FILE] < RARE_MIN || reached.shared_chunks < RARE_MIN ||
             reached.tight_copies < RARE_MIN);
@@ -708,6 +711,10 @@ static void expect_situations(void)
     if (level >= LEVEL_ABSENT_FILES) {
         EXPECT_REACHED(waiting_files, RARE_MIN);
         EXPECT_REACHED(reclaimed_files, 2);
+    }
+    if (level >= LEVEL_LOST_LOCKS) {
+        EXPECT_REACHED(fenced[MODEL_BARRED_FILE], RARE_MIN);
+        EXPECT_REACHED(fenced[MODEL_ENDED_MOUNT], RARE_MIN);
     }
     cr_expect(reached_all(), REPLAY, seed);
 }
@@ -877,6 +884,12 @@ Test(fs_apply, gives_one_digest_wherever_batches_end_and_restarts_fall)
 Test(fs_apply, gives_one_digest_with_bodies)
 {
     expect_one_digest(5, test_level(LEVEL_FIFTH), test_level(LEVEL_FIFTH));
+}
+
+Test(fs_apply, fences_ended_mounts_and_bars_files_as_the_model_does)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    expect_one_digest(7, LEVEL_LOST_LOCKS, LEVEL_LOST_LOCKS);
 }
 
 Test(fs_apply, does_what_the_model_does_and_gives_one_digest_while_the_level_rises)

@@ -2,7 +2,7 @@
 import contextlib, errno, fcntl, json, os, sqlite3, subprocess
 
 import harness, outages
-from failovers import scene
+from failovers import LOST_LOCKS_LEVEL, scene
 from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, lock, open_locked, range_command, read, unlock, write
 from harness import check, run, test, wait_until
 from releases import Upgrade, finish
@@ -21,6 +21,11 @@ def fail_over(s, *held):
 def check_errno(process, expected, what, function, *arguments):
     found = process.errno(function, *arguments)
     check(found == expected, "%s returned %s" % (what, errno.errorcode.get(found, 0)))
+
+
+def has_bars(c):
+    """Whether a lost lock keeps the other services of its host from changing the file."""
+    return c.status(c.leader())["membership"]["level"] >= LOST_LOCKS_LEVEL
 
 
 def await_success(process, what, function, *arguments):
@@ -102,7 +107,8 @@ def the_old_instance_cannot_remove_or_replace_the_lock_file_of_its_successor(c):
             check_errno(process, errno.EIO, "a rename of the file", os.rename, path, path + ".old")
             check_errno(process, errno.EIO, "a rename onto the file", exchange_with, path, path + ".new")
             s.witness.call(os.link, path, path + ".link")
-            s.witness.call(os.unlink, path + ".link")
+            check_errno(s.witness, errno.EIO if has_bars(c) else 0, "another service's unlink", os.unlink,
+                        path + ".link")
             check(os.stat(s.there(old.name)).st_ino == old.inode, "the lock file was replaced")
             s.standby.call(os.close, old.standbys_fd)
             await_success(process, "the file can be removed", os.unlink, path)
@@ -215,7 +221,8 @@ def check_only_its_file_is_fenced(s, old):
     check_errno(other, errno.EIO, "a truncation", os.truncate, s.here(old.name), 0)
     check_errno(other, errno.EIO, "an open that truncates", os.open, s.here(old.name), os.O_WRONLY | os.O_TRUNC)
     check(read(s.there(old.name)) == ORIGINAL, "the server has changed the file")
-    s.witness.call(write, s.here(old.name), ORIGINAL)
+    check_errno(s.witness, errno.EIO if has_bars(s.c) else 0, "another service's write", write, s.here(old.name),
+                ORIGINAL)
     old.process.call(unlock, old.fd, old.kind)
     other.call(write, s.here(old.name), CHANGED)
 

@@ -3,7 +3,7 @@ import json, os, shutil
 
 import light_member as light
 import outages
-from failovers import Changes, Mapping, scene
+from failovers import LOST_LOCKS_LEVEL, Changes, Mapping, scene
 from file_changes import CHANGES, read
 from files import errno_of
 from harness import check, test, wait_until
@@ -173,7 +173,7 @@ def locks_status_and_metrics_report_fences(c):
         marked = [name for name, value in metrics(c, s.other).items() if "paxfs_member_fenced" in name and value]
         check(len(marked) == 1 and '"n%d"' % s.victim in marked[0], "paxfs_member_fenced is 1 for %s" % marked)
         check("n%d " % s.victim in reasons(c, s.other).get("host_fenced", ""), "other hosts do not name the fenced one")
-        s.await_states(None, silent)
+        s.await_states("revoked" if c.status(s.other)["membership"]["level"] >= LOST_LOCKS_LEVEL else None, silent)
 
 
 @test(shared=True)

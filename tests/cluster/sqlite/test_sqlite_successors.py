@@ -2,6 +2,7 @@
 import contextlib, ctypes, errno, fcntl, mmap, os, random, shutil, signal, subprocess
 
 import outages, releases, seeds, trees
+from failovers import LOST_LOCKS_LEVEL
 from file_changes import range_command
 from harness import PAXFS, check, run, test, wait_until
 from kernels import system
@@ -553,6 +554,7 @@ def a_fenced_program_that_locks_some_bytes_of_sqlite_need_only_unlock_those(c):
 
 # ---- ended mounts
 
+
 def end_mount(c):
     c.kill(HOME)
     c.start(HOME)
@@ -578,11 +580,16 @@ def a_process_can_connect_again_after_its_mount_has_ended(c):
     with Services() as services:
         successions = [Succession(c, services, mode, "checkpointed") for mode in MODES]
         end_mount(c)
+        is_fenced = c.status(HOME)["membership"]["level"] >= LOST_LOCKS_LEVEL # until it closes the old connection
         for s in successions:
+            if is_fenced:
+                with unchanged(s.path(WITNESS)):
+                    s.old.close()
             s.new = Program(None, s.path(HOME), process=s.old.process).await_database(s.mode)
             s.new.order(s.orders)
-            with unchanged(s.path(WITNESS)):
-                s.old.close()
+            if not is_fenced:
+                with unchanged(s.path(WITNESS)):
+                    s.old.close()
             s.new.order(s.orders)
             s.new.process.end()
             s.program(WITNESS).await_database(s.mode).check_orders(s.orders)

@@ -8,6 +8,7 @@ from harness import check, now, wait_until
 from services import Services
 
 HOLD_S = 5 # HOLD_NS_MAX in fs/fuse/locks/fencing_calls.c
+LOST_LOCKS_LEVEL = 17 # base/level.h
 SOME_CHANGES = "write", "cached-write", "append", "msync", "ftruncate", "mkdir", "rename", "unlink"
 
 

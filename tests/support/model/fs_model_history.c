@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/level.h"
 #include "migrate/old_levels.h"
 #include "tests/support/model/fs_model_state.h"
 
@@ -87,7 +88,8 @@ bool model_choose_release(const struct model *m, struct prng *prng, uint64_t nod
 {
     const struct model_lock *l = choose_record(m, prng, node, MODEL_REVOKED);
     /* Below LEVEL_ELEVENTH, only the mount knows whether a revoked lock is released. */
-    const bool is_released = !l || (m->level < LEVEL_ELEVENTH && one_in(prng, 2));
+    const bool is_released = !l || (m->level < LEVEL_ELEVENTH && one_in(prng, 2)) ||
+                             (l->is_ended && one_in(prng, 4)); /* apply has to refuse the end */
     if (is_released && model_has_fenced_service(m, node)) {
         *c = end_fence(&m->hosts[node], prng);
         return true;
@@ -98,6 +100,8 @@ bool model_choose_release(const struct model *m, struct prng *prng, uint64_t nod
             .op = one_in(prng, 2) ? FS_UNLOCK : FS_LOCK_DROP,
             .ino = l->ino,
             .lock = {.handle = l->handle, .id = 2, .end = LOCK_END_MAX, .flags = FS_LOCK_FLOCK}};
+    if (l && c->op == FS_LOCK_DROP && m->level >= LEVEL_LOST_LOCKS && one_in(prng, 4))
+        c->lock.flags |= FS_LOCK_ENDED;
     return l != NULL;
 }
 
@@ -151,6 +155,8 @@ void model_vary_change(const struct model *m, struct prng *prng, uint64_t node,
     else if (c->ino && one_in(prng, 4) && (target = model_find(m, model_choose_file(m, prng))))
         c->ino = target->attr.ino;
     choose_service(m, prng, c);
+    if (m->level >= LEVEL_LOST_LOCKS && c->op == FS_WRITE && c->ino && one_in(prng, 2))
+        c->through = 2; /* an old descriptor; the handles of locks are odd */
     if (m->level >= LEVEL_SEVENTH && c->op == FS_WRITE && !c->flags && one_in(prng, 5))
         c->flags = FS_WRITE_MAPPED;
 }

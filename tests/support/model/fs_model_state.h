@@ -58,6 +58,9 @@ struct model_lock {
     uint16_t service;
     bool is_exclusive;
     bool fences_service; /* false with the scope `file`, and after the end of its fence */
+    bool is_ended;       /* it was lost with its mount */
+    bool bars_host;
+    bool passes_bars; /* it was granted under a bar */
 };
 
 struct model_host {

@@ -1,9 +1,14 @@
 #include <criterion/criterion.h>
 
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
+#include "fs/store/claims.h"
+#include "fs/store/locks.h"
 #include "fs/store/read/lock_query.h"
 #include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
@@ -38,6 +43,12 @@ static void setup_eleventh(void)
     setup_at(test_level(LEVEL_ELEVENTH));
 }
 
+static void setup_lost_locks(void)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    setup_at(LEVEL_LOST_LOCKS);
+}
+
 static void teardown(void)
 {
     ASSERT(store_fixture_is_sound(&f));
@@ -47,6 +58,7 @@ static void teardown(void)
 TestSuite(apply_fence, .init = setup, .fini = teardown);
 TestSuite(apply_fence_upgrade, .init = setup_sixth, .fini = teardown);
 TestSuite(apply_release, .init = setup_eleventh, .fini = teardown);
+TestSuite(apply_lost_locks, .init = setup_lost_locks, .fini = teardown);
 
 static struct fs_outcome apply_as(uint64_t node, struct fs_command c)
 {
@@ -152,6 +164,11 @@ static int state_of(uint64_t node, uint64_t ino)
     cr_assert_eq(store_locks(f.reader, find_record, &s), 0);
     store_read_end(f.reader);
     return s.state;
+}
+
+static bool has_lost_locks(void)
+{
+    return store_level(f.store) >= LEVEL_LOST_LOCKS;
 }
 
 static void fail_over(void)
@@ -270,7 +287,8 @@ Test(apply_fence, a_lock_that_fences_only_its_descriptor_ends_with_its_close)
     elsewhere.ino = first;
     cr_expect_eq(apply_as(OLD, elsewhere).error, 0);
     apply_as(OLD, (struct fs_command){.op = FS_LOCK_DROP, .ino = data, .lock = held});
-    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    cr_expect_eq(write_error(OLD, SERVICE_ANY), 0);
+    cr_expect_eq(write_error(OLD, DATABASE), has_lost_locks() ? EIO : 0, "the bar of its host");
     if (fences_file) /* a record protects the name while the other host holds its lock */
         apply_as(NEW, (struct fs_command){
                           .op = FS_LOCK_DROP, .ino = data, .lock = lock_of(STANDBY, data, 0)});
@@ -321,12 +339,12 @@ Test(apply_fence, a_fence_does_not_end_before_an_earlier_command)
     cr_expect_eq(write_error(OLD, DATABASE), EIO);
 }
 
-Test(apply_fence, a_new_incarnation_frees_its_silent_locks)
+Test(apply_fence, a_new_incarnation_loses_its_silent_locks)
 {
     lock(OLD, DATABASE, first, X);
     expire(OLD);
     store_fixture_session(&f, OLD, 2);
-    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+    cr_expect_eq(state_of(OLD, first), has_lost_locks() ? FS_LOCK_REVOKED : NO_RECORD);
 }
 
 Test(apply_fence, fences_survive_a_restart_of_the_store)
@@ -520,8 +538,9 @@ Test(apply_release, the_name_is_protected_until_no_other_host_holds_a_lock)
 Test(apply_release, a_file_fence_lasts_until_the_last_byte_is_unlocked)
 {
     lose_lock_of_data(FS_LOCK_NO_FENCE);
+    const int barred = has_lost_locks() ? EIO : 0;
     cr_expect_eq(member_of(OLD).fences.count, 0);
-    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+    cr_expect_eq(write_error(OLD, BYSTANDER), barred);
     const uint64_t ranges[][2] = {{4, 5}, {0, 2}, {8, 20}, {3, 3}, {6, 7}};
     for (size_t i = 0; i < ARRAY_COUNT(ranges); i++) {
         cr_expect_eq(write_error(OLD, DATABASE), EIO, "before unlock %zu", i);
@@ -529,7 +548,7 @@ Test(apply_release, a_file_fence_lasts_until_the_last_byte_is_unlocked)
     }
     cr_expect_eq(write_error(OLD, DATABASE), 0);
     cr_expect_eq(unlink_error(DATABASE, "data"), EIO);
-    cr_expect_eq(unlink_error(BYSTANDER, "data"), 0);
+    cr_expect_eq(unlink_error(BYSTANDER, "data"), barred);
 }
 
 Test(apply_release, an_owner_cannot_lock_through_another_descriptor_before_it_unlocks)
@@ -555,7 +574,7 @@ Test(apply_release, each_kind_of_close_releases_a_file_fence)
     }
 }
 
-Test(apply_release, a_fence_of_the_host_removes_its_released_locks)
+Test(apply_release, a_fence_of_the_host_ends_the_bars_of_its_released_locks)
 {
     lose_lock_of_data(FS_LOCK_NO_FENCE);
     unlock(OLD, DATABASE, data, 0, 9);
@@ -563,7 +582,8 @@ Test(apply_release, a_fence_of_the_host_removes_its_released_locks)
     cr_assert_eq(fence(FS_UNFENCE, OLD), 0);
     reopen(OLD);
     cr_assert_eq(apply_as(OLD, (struct fs_command){.op = FS_MOUNTED}).error, 0);
-    cr_expect_eq(unlink_error(DATABASE, "data"), 0);
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+    cr_expect_eq(unlink_error(DATABASE, "data"), has_lost_locks() ? EIO : 0, "as after a reboot");
 }
 
 static void copy_unit(void *unit, uint64_t ino, const struct lock *l, bool is_held)
@@ -589,4 +609,151 @@ Test(apply_release, a_lock_keeps_the_name_of_its_unit)
     cr_assert_eq(store_locks(f.reader, copy_unit, found), 0);
     store_read_end(f.reader);
     cr_expect_str_eq(found, name);
+}
+
+/* ---- lost locks ---- */
+
+static int drop(uint64_t node, uint16_t service, uint64_t ino)
+{
+    const struct fs_lock held = {.handle = lock_of(service, ino, 0).handle};
+    return apply_as(node, (struct fs_command){.op = FS_LOCK_DROP, .ino = ino, .lock = held}).error;
+}
+
+Test(apply_lost_locks, of_an_ended_mount_fence_until_each_is_released)
+{
+    lock(OLD, DATABASE, first, X);
+    lock(OLD, DATABASE, second, SHARED | FS_LOCK_NO_FENCE);
+    store_fixture_session(&f, OLD, 2);
+    cr_expect_eq(lock(NEW, STANDBY, first, X), FS_LOCK_GRANTED);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+    drop(OLD, DATABASE, first);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), EAGAIN);
+    drop(OLD, DATABASE, second);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), 0);
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+}
+
+/* The call was answered before the mount ended, so the change must not fail. */
+Test(apply_lost_locks, do_not_refuse_an_inherited_write_buffer)
+{
+    const uint64_t dir = made(op_mkdir(&f, FS_ROOT_INO, "dir", 0755));
+    data = made(op_create(&f, dir, "file", 0644, 0));
+    lock(OLD, DATABASE, data, X);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    const uint64_t generation = claims_find_host(f.store->claims, OLD)->number;
+    store_fixture_session(&f, OLD, 2);
+    struct fs_command write = write_by(DATABASE);
+    write.through = lock_of(DATABASE, data, X).handle;
+    const struct fs_command again = {
+        .op = FS_LOCK, .ino = data, .lock = lock_of(DATABASE, data, X)};
+    cr_expect_eq(op_ahead(&f, generation, 1, &write).error, 0);
+    cr_expect_eq(op_ahead(&f, generation, 2, &again).error, 0);
+    apply_as(OLD, (struct fs_command){.op = FS_UNLOCK, .ino = data, .lock = again.lock});
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), EAGAIN);
+    cr_expect_eq(state_of(OLD, data), FS_LOCK_REVOKED);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+}
+
+static int lock_byte(uint64_t node, uint16_t service, uint64_t byte, uint32_t flags)
+{
+    struct fs_command c = {.op = FS_LOCK,
+                           .ino = data,
+                           .lock = lock_of(service, data, flags),
+                           .has_service = true,
+                           .service = service};
+    c.lock.start = c.lock.end = byte;
+    const struct fs_outcome o = apply_as(node, c);
+    return o.error ? ERROR + o.error : (int)o.verdict;
+}
+
+Test(apply_lost_locks, bar_their_host_although_it_locks_other_bytes)
+{
+    lock_byte(OLD, DATABASE, 0, X);
+    expire(OLD);
+    lock_byte(NEW, STANDBY, 0, X);
+    reopen(OLD);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    cr_expect_eq(lock_byte(OLD, STANDBY, 1, X), FS_LOCK_GRANTED);
+    cr_expect_eq(write_error(OLD, STANDBY), 0);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    drop(NEW, STANDBY, data);
+    cr_expect_eq(lock_byte(OLD, STANDBY, 0, X), FS_LOCK_GRANTED);
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+}
+
+/* @node holds @count more locks on the even bytes of @ino, through @handles descriptors. A command
+ * for each would take quadratic time. */
+static void fill(uint64_t node, uint64_t ino, uint32_t count, uint32_t handles)
+{
+    struct lock_table *t;
+    store_fixture_begin(&f);
+    cr_assert_eq(locks_load(f.store, ino, &t), 0);
+    for (uint64_t i = 0; i < count; i++) {
+        struct lock l = {.as = lock_of(node == OLD ? DATABASE : STANDBY, ino, SHARED),
+                         .node = node};
+        l.as.start = l.as.end = 2 * i;
+        l.as.handle += i % handles << 32;
+        t->held[t->held_count++] = l;
+    }
+    cr_assert_eq(locks_store(f.store, ino), 0);
+    store_fixture_commit(&f);
+}
+
+static void find_unreleased(void *found, uint64_t ino, const struct lock *l, bool is_held)
+{
+    (void)ino, (void)is_held;
+    *(bool *)found |= l->node == OLD && !(l->as.flags & FS_LOCK_RELEASED);
+}
+
+static bool awaits_release(uint64_t ino)
+{
+    bool is_found = false;
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_file_locks(f.reader, ino, find_unreleased, &is_found), 0);
+    store_read_end(f.reader);
+    return is_found;
+}
+
+Test(apply_lost_locks, are_merged_for_a_successor_and_fence_until_all_are_unlocked)
+{
+    fill(OLD, data, LOCKS_PER_INODE_MAX, 1);
+    expire(OLD);
+    fill(NEW, data, LOST_LOCKS_ROOM, 1);
+    cr_expect_eq(lock_byte(NEW, STANDBY, 50000, SHARED), FS_LOCK_GRANTED);
+    fill(NEW, data, LOCKS_PER_INODE_MAX - LOST_LOCKS_ROOM - 2, 1);
+    cr_expect_eq(lock_byte(NEW, STANDBY, 100000, X), FS_LOCK_GRANTED);
+    cr_expect_eq(lock_byte(NEW, STANDBY, 100002, X), ERROR + ENOLCK);
+    reopen(OLD);
+    struct fs_command unlock = {.op = FS_UNLOCK, .ino = data, .lock = lock_of(DATABASE, data, 0)};
+    unlock.lock.end = 2 * (LOCKS_PER_INODE_MAX - 1) - 1;
+    apply_as(OLD, unlock);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+    cr_expect(awaits_release(data));
+    unlock.lock.end++;
+    apply_as(OLD, unlock);
+    cr_expect(!awaits_release(data));
+}
+
+Test(apply_lost_locks, of_many_descriptors_leave_room_for_a_successor)
+{
+    fill(OLD, data, LOCKS_PER_INODE_MAX, LOCKS_PER_INODE_MAX);
+    expire(OLD);
+    cr_expect_eq(lock(NEW, STANDBY, data, SHARED), FS_LOCK_GRANTED);
+}
+
+Test(apply_lost_locks, do_not_count_toward_the_total_and_return_with_their_host)
+{
+    for (uint32_t i = 0; i < LOCKS_MAX / LOCKS_PER_INODE_MAX; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "full%u", i);
+        second = made(op_create(&f, FS_ROOT_INO, name, 0644, 0));
+        fill(OLD, second, LOCKS_PER_INODE_MAX, 1);
+    }
+    cr_expect_eq(lock(NEW, STANDBY, first, X), ERROR + ENOLCK);
+    expire(OLD);
+    cr_expect_eq(lock(NEW, STANDBY, first, X), FS_LOCK_GRANTED);
+    reopen(OLD);
+    cr_expect_eq(state_of(OLD, second), 0);
+    cr_expect_eq(lock(NEW, STANDBY, data, X), ERROR + ENOLCK);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/fsck.h"
 #include "migrate/old_levels.h"
@@ -311,10 +312,11 @@ Test(apply_lock, are_limited_to_8192_per_file)
     expect_limit_of_one_file(test_level(LEVEL_FOURTH), 8192);
 }
 
-/* A revoked lock keeps its record, so the lock that revokes it needs room for another. */
+/* Below LEVEL_LOST_LOCKS, the lock that revokes another needs room beside that record. */
 Test(apply_lock, of_a_silent_host_fill_the_limit_until_that_host_is_fenced)
 {
-    store_fixture_require(&f, LEVEL_SEVENTH);
+    teardown();
+    setup_at(LEVEL_LOST_LOCKS - 1);
     fill(file, 8192);
     store_fixture_as(&f, 2);
     cr_assert_eq(op_expire(&f, 1, f.hosts[1].epoch, UINT64_MAX).error, 0);
@@ -343,7 +345,7 @@ static void expect_limit_of_all_files(uint32_t level, uint32_t limit)
     cr_expect_eq(lock_byte(1, other, 0, 0).error, ENOLCK);
     store_fixture_as(&f, 2);
     cr_assert_eq(op_expire(&f, 1, f.hosts[1].epoch, UINT64_MAX).error, 0);
-    if (level >= LEVEL_SEVENTH) {
+    if (level >= LEVEL_SEVENTH && level < LEVEL_LOST_LOCKS) {
         cr_expect_eq(lock_byte(2, other, 0, X).error, ENOLCK, "silent locks count too");
         store_fixture_session(&f, 1, 2);
     }

@@ -71,8 +71,8 @@ static struct fs_outcome foreign(enum fs_op op, uint32_t flags)
 static void count(void *context, uint64_t of, const struct lock *l, bool is_held)
 {
     uint32_t *counts = context;
-    (void)of, (void)l;
-    counts[is_held]++;
+    (void)of;
+    counts[is_held] += !(l->as.flags & FS_LOCK_ENDED);
 }
 
 static uint32_t counted(void (*by)(void *, uint64_t, const struct lock *, bool), bool held)
