@@ -21,9 +21,18 @@ enum {
     LEVEL_FLOOR = 16,
     /* That of version 2.0. Each of its features is described here, and gets a name for it. */
     LEVEL_BEGUN = 17,
+    /* A change that needs corrupt file data stores a stub in a full store, and `meta` counts the
+     * stubs. A host with stubs is compared by its light digest. Backups omit and name the chunks
+     * that have no good copy (fs/store/lost/). */
     LEVEL_LOST_CHUNKS = LEVEL_BEGUN,
+    /* Locks that end with their mount fence their services, a lost exclusive lock bars its host
+     * from the file, and lost locks do not count toward the limits (fs/lost_locks.h). */
     LEVEL_LOST_LOCKS = LEVEL_BEGUN,
+    /* The deleted files that an absent host may have open are kept, count as free, and are freed
+     * when a change needs their space (FS_HOLD, FS_RECLAIM). An expired session closes no file. */
     LEVEL_ABSENT_FILES = LEVEL_BEGUN,
+    /* The replayer raises both inotify events of a rename with one renameat2(), whose reserved
+     * flags a daemon without this level would execute after a takeover. */
     LEVEL_RENAME_EVENTS = LEVEL_BEGUN,
     /* The highest feature level that users run. */
     LEVEL_FINISHED = LEVEL_FLOOR,

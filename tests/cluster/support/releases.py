@@ -74,7 +74,9 @@ class Programs:
 
 def released_programs(c: harness.Cluster, commit: str = LAST) -> Programs:
     output = run(os.path.join(COMPAT, "build"), commit, timeout=100).output
-    return Programs(c, output.splitlines()[-1])
+    programs = Programs(c, output.splitlines()[-1])
+    programs.environment.pop("PAXFS_UNFINISHED", None) # it would claim the next level, without its features
+    return programs
 
 
 def next_programs(c: harness.Cluster) -> Programs:
