@@ -13,6 +13,7 @@ from reference_parts import metrics
 # These appear only after a fault, or briefly. The generator still compares their names with the source.
 NOT_PROVOKED = ("status: ahead.losses.*", "status: jobs.restores.*", "status: compaction.*", "volume: host",
                 "status: incidents.hosts.*", # test_incidents.py compares these
+                "status: damaged_files*", # test_lost_chunks.py compares these
                 "status: refused*") # test_buffered_refusals.py compares these
 
 
