@@ -24,7 +24,8 @@ enum { NOTE_SIZE_MAX = 512 + 2 * MEMBERSHIP_ENCODED_MAX };
 
 #define MEND_NS (5 * NS_PER_S) /* so long members that are back are asked again and again */
 
-#define STATUS_NS (3 * UP_NS / 4) /* until each member has reported damage that it found meanwhile */
+/* Until each member has reported the damage that it found meanwhile. */
+#define STATUS_NS (3 * UP_NS / 4)
 
 static const char note_name[] = "quarantine";
 
@@ -159,8 +160,9 @@ int quarantine_open_store(struct quarantine *q, const struct wal_recovered *log)
     return rc < 0 || h->keeps_damaged ? rc : placeholder_replace(h->store);
 }
 
-/* A damaged member may need this host's copy. Beside an arbiter, this host may have the only current copy. A status is too old to show this
- * host's slot under load, but a voter that is not outdated can get every later slot elsewhere. */
+/* A damaged member may need this host's copy. Beside an arbiter, this host may have the only
+ * current copy. A status is too old to show this host's slot under load, but a voter that is not
+ * outdated can get every later slot elsewhere. */
 static bool can_replace_this_copy(const struct host *h, uint32_t seat)
 {
     const struct peer *p = &h->peers[seat];

@@ -199,8 +199,7 @@ static void take_result(struct repair *r)
 static void begin(struct repair *r)
 {
     const struct host *h = r->host;
-    if (r->chunks.phase == CHUNK_WRITING || !store_is_unsound(h->store) ||
-        !store_damaged(h->store, &r->record))
+    if (r->chunks.phase == CHUNK_WRITING || !store_damaged(h->store, &r->record))
         return;
     r->chunks.phase = CHUNK_IDLE; /* the store thread takes one value at a time */
     r->tries = 0;

@@ -8,12 +8,20 @@
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/scrub.h"
-#include "fs/store/records/damage.h"
 
 bool store_fixture_has_damage(const struct store_fixture *f)
 {
     struct store_damage damage;
     return store_damage(f->store, &damage);
+}
+
+bool store_fixture_find_damaged(const struct store_fixture *f, struct damaged *record)
+{
+    if (store_is_unsound(f->store))
+        return store_damaged(f->store, record);
+    const struct lost_totals lost = lost_set_totals(damage_lost_chunks(f->store));
+    *record = damage_of_chunk(lost.first);
+    return lost.count > 0;
 }
 
 void store_fixture_fail_repairs(const struct store_fixture *f)

@@ -2,10 +2,13 @@
 #ifndef SUPPORT_STORE_CHECKS_H
 #define SUPPORT_STORE_CHECKS_H
 
+#include "fs/store/records/damage.h"
 #include "tests/support/store_fixture.h"
 
 /* True if the store has noted corruption. */
 bool store_fixture_has_damage(const struct store_fixture *f);
+/* Finds a corrupt record, or else a lost chunk. */
+bool store_fixture_find_damaged(const struct store_fixture *f, struct damaged *record);
 /* No other host has the chunks that are known to be lost. That holds for the rest of the test. */
 void store_fixture_fail_repairs(const struct store_fixture *f);
 /* Returns the number of corrupt records that one pass finds. */

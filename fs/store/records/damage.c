@@ -197,12 +197,8 @@ void damage_mend(const struct store *s, const struct damaged *record)
 bool store_damaged(const struct store *s, struct damaged *record)
 {
     struct damage *d = s->damage;
-    if (atomic_load(&d->count) == 0) {
-        const struct lost_totals lost = lost_set_totals(d->lost);
-        if (lost.count > 0)
-            *record = damage_of_chunk(lost.first);
-        return lost.count > 0;
-    }
+    if (atomic_load(&d->count) == 0)
+        return false;
     pthread_mutex_lock(&d->lock);
     bool is_there = d->record_count > 0 && !d->has_other;
     if (is_there)

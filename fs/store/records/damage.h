@@ -45,8 +45,8 @@ struct damaged damage_of_chunk(struct chunk_position chunk);
 void damage_forget(struct store *s);
 /* The record is whole again. Once nothing else is damaged, nothing was found. */
 void damage_mend(const struct store *s, const struct damaged *record);
-/* One of the damaged records; lost chunks come last. False: there is none, or there is other damage too, or more than a
- * host should mend one by one. */
+/* One of the damaged records, but no lost chunk. False: there is none, or there is other damage
+ * too, or more than a host should mend one by one. */
 bool store_damaged(const struct store *s, struct damaged *record);
 void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE]);
 /* Returns true if the record belongs to snapshots, and not to the live files. */

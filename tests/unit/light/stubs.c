@@ -418,7 +418,7 @@ static void corrupt(struct store_fixture *f, uint64_t ino, size_t offset)
 static int repair_from_second(struct store_fixture *f)
 {
     struct damaged record;
-    cr_assert(store_damaged(f->store, &record));
+    cr_assert(store_fixture_find_damaged(f, &record));
     return store_repair(f->store, &record, value, load(&second, record));
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fs/store/maintenance/repair.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT  FS_ROOT_INO
@@ -72,7 +73,7 @@ static void expect_repaired(const char *bytes)
     struct store_damage damage;
     store_fixture_flip(&own, bytes, strlen(bytes), 3);
     cr_assert_eq(read_all(), -EBADMSG);
-    cr_assert(store_damaged(own.store, &record));
+    cr_assert(store_fixture_find_damaged(&own, &record));
     cr_expect_eq(repair_from_other(&record), 0);
     cr_expect_eq(read_all(), 0);
     cr_expect_not(store_damage(own.store, &damage));
@@ -95,7 +96,7 @@ Test(repair, takes_what_was_here_also_when_the_other_host_went_on)
     store_fixture_flip(&own, WORDS, strlen(WORDS), 3);
     cr_assert_eq(read_all(), -EBADMSG);
     op_setxattr(&other, ino, "user.b", "later", 5, 0);
-    cr_assert(store_damaged(own.store, &record));
+    cr_assert(store_fixture_find_damaged(&own, &record));
     cr_expect_eq(repair_from_other(&record), 0);
     op_setxattr(&own, ino, "user.b", "later", 5, 0);
     expect_equal();
@@ -107,7 +108,7 @@ Test(repair, refuses_another_version)
     store_fixture_flip(&own, WORDS, strlen(WORDS), 3);
     cr_assert_eq(read_all(), -EBADMSG);
     op_write(&other, ino, 40000, "later", 5, 0);
-    cr_assert(store_damaged(own.store, &record));
+    cr_assert(store_fixture_find_damaged(&own, &record));
     cr_expect_eq(repair_from_other(&record), -ESTALE);
     cr_expect_eq(read_all(), -EBADMSG, "and gives nothing out");
 }
@@ -122,7 +123,7 @@ Test(repair, refuses_another_version_that_a_flipped_bit_made_the_same)
     store_fixture_flip(&own, VALUE, strlen(VALUE), 3);
     cr_assert_eq(read_all(), -EBADMSG);
     op_setxattr(&other, ino, "user.a", later, strlen(later), 0);
-    cr_assert(store_damaged(own.store, &record));
+    cr_assert(store_fixture_find_damaged(&own, &record));
     cr_expect_eq(repair_from_other(&record), -ESTALE);
 }
 
@@ -131,7 +132,7 @@ Test(repair, refuses_bytes_of_any_size)
     struct damaged record;
     store_fixture_flip(&own, WORDS, strlen(WORDS), 3);
     cr_assert_eq(read_all(), -EBADMSG);
-    cr_assert(store_damaged(own.store, &record));
+    cr_assert(store_fixture_find_damaged(&own, &record));
     for (size_t size = 1; size <= sizeof value; size *= 2)
         cr_expect_eq(store_repair(own.store, &record, data, size < sizeof data ? size : 1000),
                      -ESTALE);

@@ -20,6 +20,7 @@
 #include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_ops.h"
@@ -323,7 +324,7 @@ Test(shared_chunks, transfers_and_repairs_keep_the_sharing)
     store_fixture_flip(&f, data, 64, 3);
     cr_assert(store_read_begin(f.reader) == 0 && store_read_begin(other.reader) == 0);
     cr_assert_eq(store_read(f.reader, b, 0, 1, parts, &count, NULL), -EBADMSG);
-    cr_assert(store_damaged(f.store, &record));
+    cr_assert(store_fixture_find_damaged(&f, &record));
     int64_t size = store_record(other.reader, &record, value, sizeof value);
     store_read_end(f.reader);
     store_read_end(other.reader);

@@ -19,6 +19,7 @@
 #include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/model/tree_image.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT        FS_ROOT_INO
@@ -306,7 +307,7 @@ static void expect_found_and_repaired(const char *words, const char *description
     cr_assert(store_scrub(f.reader, &scrub, UINT64_MAX / 2));
     store_read_end(f.reader);
     cr_expect_eq(scrub.errors, 1);
-    cr_assert(store_damage(f.store, &damage) && store_damaged(f.store, &record));
+    cr_assert(store_damage(f.store, &damage) && store_fixture_find_damaged(&f, &record));
     cr_expect(strstr(damage.first, description), "%s", damage.first);
     cr_expect_str_eq(tree_image_compare_snapshot(&image, f.reader, slot),
                      "a query failed: Bad message");
