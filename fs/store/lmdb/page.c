@@ -52,6 +52,12 @@ bool page_is_of_value(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint6
            u32_at(head + VALUE_COUNT_AT) == count;
 }
 
+bool page_is_tree_page(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number)
+{
+    uint16_t flags = u16_at(head + FLAGS_AT);
+    return u64_at(head) == number && (flags == FLAG_BRANCH || flags == FLAG_LEAF);
+}
+
 uint64_t page_number_of(const uint8_t head[PAGE_HEAD_SIZE])
 {
     return u64_at(head);

@@ -54,6 +54,9 @@ uint64_t page_count_of(uint64_t value_size, uint32_t page_size);
 /* @head names the page @number and @count, as it must where a value has pages of its own: LMDB
  * frees the pages that it names. */
 bool page_is_of_value(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint64_t count);
+/* Returns true if @head is exactly the header of the branch or leaf @number. No single flipped bit
+ * turns the header of a value into that. */
+bool page_is_tree_page(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number);
 /* The page number that @head names. */
 uint64_t page_number_of(const uint8_t head[PAGE_HEAD_SIZE]);
 /* Writes the header that page_is_of_value() accepts. */

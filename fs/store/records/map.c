@@ -59,13 +59,21 @@ bool map_is_header_sound(const struct store *s, MDB_val value)
     return is_header_of(s, (const uint8_t *)value.mv_data - PAGE_HEAD_SIZE, value);
 }
 
+bool map_can_restore_header(const struct store *s, MDB_val piece)
+{
+    return !map_has_pages(s, piece) ||
+           (page_count_of(piece.mv_size, s->page_size) == 1 &&
+            !page_is_tree_page((const uint8_t *)piece.mv_data - PAGE_HEAD_SIZE,
+                               map_page_of(s, piece.mv_data)));
+}
+
 int map_restore_header(const struct store *s, MDB_val piece)
 {
     if (map_is_header_sound(s, piece))
         return 0;
-    uint64_t at = offset_of(s, piece.mv_data) - PAGE_HEAD_SIZE, number = at / s->page_size;
-    if (page_number_of(s->map + at) == number || page_count_of(piece.mv_size, s->page_size) != 1)
+    if (!map_can_restore_header(s, piece))
         return -EBADMSG;
+    uint64_t at = offset_of(s, piece.mv_data) - PAGE_HEAD_SIZE, number = at / s->page_size;
     uint8_t header[PAGE_HEAD_SIZE];
     page_make_value_head(header, number, 1);
     int fd;

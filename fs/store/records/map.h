@@ -22,9 +22,12 @@ bool map_has_pages(const struct store *s, MDB_val value);
 /* Returns false if the header of the first page of @value is corrupt. Such a value must not be
  * replaced or deleted, because LMDB frees the pages that the header names. */
 bool map_is_header_sound(const struct store *s, MDB_val value);
-/* Makes it safe to replace or delete @piece, a value of one page: if the disk has lost the page,
- * writes its header to the file again. Returns 0, -errno, or -EBADMSG if the header is corrupt but
- * names its own page, which may then belong to something else. */
+/* Returns true if map_restore_header() accepts @piece. Its page belongs to no other value: the page
+ * walk finds any page that is used twice (fs/store/lmdb/pages.h), and the guard has verified the
+ * leaf that names it. Only a page that claims to be part of a tree is left alone. */
+bool map_can_restore_header(const struct store *s, MDB_val piece);
+/* Makes it safe to replace or delete @piece, a value of one page: if its header is corrupt, writes
+ * that to the file again. Returns 0, -errno, or -EBADMSG if it cannot be restored. */
 int map_restore_header(const struct store *s, MDB_val piece);
 
 /* Adds the pages of @values to @wanted, and calls map_prefetch() whenever that is full. */

@@ -90,10 +90,18 @@ static int decode(const struct store *s, enum db db, MDB_val key, MDB_val stored
 
 /* ---- bodies ---- */
 
-/* The head is intact, and a page of the body is not. */
-static int note_bad_piece(const struct store *s, enum db db, MDB_val key)
+/* The head of @r is intact, and a page of its body is not. Returns true if that is only a loss of
+ * file data, which can be overwritten or deleted. */
+static bool note_bad_piece(const struct store *s, const struct record *r, enum db db, MDB_val key,
+                           const struct iovec *pieces)
 {
-    return db == DB_CHUNKS ? damage_note_data(s, key) : damage_note(s, db, key);
+    MDB_txn *unused;
+    bool is_data = db == DB_CHUNKS;
+    for (size_t i = 0; is_data && i < body_piece_count(r->body.size); i++)
+        is_data = map_can_restore_header(overlay_base(s, &unused),
+                                         record_val(pieces[i].iov_base, pieces[i].iov_len));
+    (void)(is_data ? damage_note_data(s, key) : damage_note(s, db, key));
+    return is_data;
 }
 
 /* As record_parts(), without a look at the pages. */
@@ -116,9 +124,10 @@ int record_parts(const struct store *s, MDB_txn *txn, const struct record *r, en
 {
     int count = find_parts(s, txn, r, db, key, parts);
     const struct store *base = overlay_base(s, &txn);
+    /* The data behind a corrupt header may be intact, which the chunk's hash shows. */
     for (size_t i = 0; count > 0 && i < body_piece_count(r->body.size); i++)
         if (!map_is_header_sound(base, record_val(parts[i].iov_base, parts[i].iov_len)))
-            return note_bad_piece(s, db, key);
+            return note_bad_piece(s, r, db, key, parts) ? count : -EBADMSG;
     return count;
 }
 
@@ -149,8 +158,10 @@ static int assemble(const struct store *s, MDB_txn *txn, const struct record *r,
     memcpy(bytes, r->bytes, record_prefix_size(db));
     *value = record_val(bytes, r->size);
     if (map_copy(overlay_base(s, &txn), parts, (size_t)count, bytes + record_prefix_size(db)) ||
-        !is_same_term(record_term(db, key, *value), r->term))
-        return note_bad_piece(s, db, key);
+        !is_same_term(record_term(db, key, *value), r->term)) {
+        (void)note_bad_piece(s, r, db, key, parts);
+        return -EBADMSG;
+    }
     return 0;
 }
 

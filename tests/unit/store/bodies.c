@@ -17,6 +17,7 @@
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
 #include "migrate/old_levels.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO
@@ -353,7 +354,7 @@ static uint64_t make_both(void)
 static int repair(void)
 {
     struct damaged record;
-    cr_assert(store_damaged(f.store, &record));
+    cr_assert(store_fixture_find_damaged(&f, &record));
     cr_assert_eq(store_read_begin(other.reader), 0);
     int64_t size = store_record(other.reader, &record, got, sizeof got);
     store_read_end(other.reader);
@@ -422,7 +423,22 @@ Test(bodies, a_page_with_the_header_of_a_tree_page_is_not_freed)
     uint64_t ino = make_both();
     overwrite_page(ino, 10, &leaf_flags, sizeof leaf_flags);
     cr_assert_eq(read_all(ino), -EBADMSG);
+    cr_expect(store_is_unsound(f.store));
     cr_expect_eq(repair(), -ESTALE);
+}
+
+Test(bodies, a_flipped_bit_in_the_flags_or_the_count_of_a_page_costs_nothing)
+{
+    const uint8_t intact[] = {4, 0, 1, 0, 0, 0};
+    for (size_t bit = 0; bit < 8 * sizeof intact; bit++) {
+        uint8_t byte = intact[bit / 8] ^ (uint8_t)(1 << bit % 8);
+        uint64_t ino = file_of(&f, "a", 100000);
+        overwrite_page(ino, (off_t)(10 + bit / 8), &byte, 1);
+        if (bit % 3 > 0) /* otherwise the removal is the first to meet the header */
+            expect_data(ino, data, 100000);
+        delete("/a");
+        cr_assert(store_fixture_is_sound(&f) && !store_fixture_has_damage(&f), "bit %zu", bit);
+    }
 }
 
 Test(bodies, a_repair_refuses_another_version)
