@@ -27,9 +27,8 @@ void light_digest_fold(const struct meta *m, uint64_t digest[2])
 
 bool light_digest_can_scan(const struct store *s)
 {
-    struct store_damage damage;
     return old_format_has(s->membership.level, PART_LIGHT_DIGEST) && !is_complete(&s->meta) &&
-           !store_damage(s, &damage);
+           !store_is_unsound(s);
 }
 
 /* Returns -ENOENT if no chunk is left before @end. */
