@@ -461,7 +461,7 @@ void snapshot_receive_on_gone(struct snapshot_receive *r, uint64_t node, uint64_
 static void fall_back(struct snapshot_receive *r, uint64_t now_ns)
 {
     const char *why = r->failure == -EXDEV     ? "most data is new, or the feature level differs"
-                      : r->failure == -ENODATA ? "the source lacks file data that this host has"
+                      : r->failure == -ENODATA ? "the source lacks file data"
                       : r->failure == -EPROTO  ? "received an invalid answer"
                       : r->failure == -EBADMSG ? "a record or a range sum is corrupt"
                                                : strerror(-r->failure);

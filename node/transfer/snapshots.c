@@ -107,7 +107,13 @@ static uint64_t applied_here(void *context)
 
 static void keep_log(void *context, uint64_t slot)
 {
-    wal_thread_keep(((struct snapshots *)context)->host->wal_thread, slot);
+    struct snapshots *s = context;
+    s->sends_slot = slot;
+    if (s->stub_pin.slot && (slot == 0 || s->stub_pin.slot < slot))
+        slot = s->stub_pin.slot;
+    if (slot != s->kept_slot)
+        wal_thread_keep(s->host->wal_thread, slot);
+    s->kept_slot = slot;
 }
 
 static const char *refusal_for(void *context, uint64_t node)
@@ -397,7 +403,7 @@ static bool has_room_for_log(const struct host *h, const struct wal_view *log)
     return log->bytes <= s->log_whole || h->room.available >= s->slack + s->reserve;
 }
 
-/* Keeps the log for receivers of snapshots until they have caught up. */
+/* Keeps the log for receivers of snapshots until they have caught up, and for stubs. */
 static void look_at_log(struct snapshots *s)
 {
     const struct host *h = s->host;
@@ -412,7 +418,10 @@ static void look_at_log(struct snapshots *s)
         if (seat != h->self && m->told_ns)
             snapshot_send_on_progress(s->send, h->membership.members[seat].node, &progress);
     }
-    snapshot_send_look_at_log(s->send, has_room_for_log(h, &log.wal), clock_now_ns());
+    bool has_room = has_room_for_log(h, &log.wal);
+    snapshot_send_look_at_log(s->send, has_room, clock_now_ns());
+    stub_pin_update(&s->stub_pin, h, &log.wal, has_room);
+    keep_log(s, s->sends_slot);
 }
 
 static void look_at_leftovers(struct snapshots *s)

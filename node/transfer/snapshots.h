@@ -16,6 +16,7 @@
 #include "node/transfer/compactions.h"
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
+#include "node/transfer/stub_pin.h"
 
 struct snapshots {
     struct host *host;
@@ -27,7 +28,9 @@ struct snapshots {
     uint32_t wanted_seat;             /* the member that the core has named last */
     bool is_whole; /* a snapshot is complete, and the store thread must be asked to pause */
     struct room_mark room_before_sends;
-    uint64_t discard_ns;        /* when the data of an interrupted transfer is deleted */
+    struct stub_pin stub_pin;
+    uint64_t sends_slot, kept_slot; /* the log is kept from there for sends, and in all; 0: not */
+    uint64_t discard_ns;            /* when the data of an interrupted transfer is deleted */
     void *context;
     /* In the receiver's thread: a name or inode that the kernel holds has changed. */
     void (*on_change)(void *context, const struct fs_change *change);

@@ -4,6 +4,7 @@
 
 #include "fs/store/chunk.h"
 #include "fs/store/records/chunk_stub.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/catch_up/diff.h"
 #include "fs/store/catch_up/format.h"
 #include "fs/store/records/sums.h"
@@ -101,17 +102,27 @@ static int describe(struct diff_donor *d, struct range range, struct writer *w)
     return 0;
 }
 
+static bool is_known_lost(const struct store *s, enum db db, MDB_val key)
+{
+    return db == DB_CHUNKS && key.mv_size == CHUNK_KEY_SIZE &&
+           lost_set_has(damage_lost_chunks(s), record_key_read_position(key));
+}
+
+/* A corrupt chunk ends the transfer, which resumes after the repair. If the chunk is still corrupt
+ * then, the receiver may have the only copy, so an empty value makes it request a full transfer. */
 static int write_value(const struct diff_donor *d, enum db db, MDB_val key, struct writer *w)
 {
     const struct range_source *from = &d->view.source;
     MDB_val value;
     range_count_step(from->steps);
+    const bool was_lost = is_known_lost(from->s, db, key);
     int rc = record_get(from->s, from->txn, range_db_of(db, key), key, &value);
-    if (rc)
+    if (rc == 0 && db == DB_CHUNKS && !chunk_is_stub(value.mv_data, value.mv_size))
+        rc = chunk_verify(from->s, key, value);
+    if (rc == -EBADMSG && was_lost)
+        value = record_val("", 0);
+    else if (rc)
         return rc == -ENOENT ? -EPROTO : rc;
-    if (db == DB_CHUNKS && !chunk_is_stub(value.mv_data, value.mv_size) &&
-        (rc = chunk_verify(from->s, key, value)))
-        return rc;
     write_u32(w, (uint32_t)value.mv_size);
     write_bytes(w, value.mv_data, value.mv_size);
     return 0;

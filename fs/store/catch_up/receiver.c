@@ -131,26 +131,28 @@ static int take_state(struct diff *d, struct cursor *c)
     return rc;
 }
 
-/* This host may have the only copy of the chunk that @stub stands for. A full transfer keeps it. */
-static bool has_data_of(const struct diff *d, MDB_val key, MDB_val stub)
+/* Only a stub may be replaced with a stub. Otherwise this host may have the only copy of its data,
+ * under any key, or of an earlier version. A full transfer keeps those. */
+static bool has_stub(const struct diff *d, MDB_val key)
 {
     struct record own;
     return record_peek(d->base.source.s, d->base.source.txn, DB_CHUNKS, key, &own) == 0 &&
-           own.size > CHUNK_HEAD_SIZE && own.slot == record_slot(DB_CHUNKS, stub.mv_data);
+           own.is_stub;
 }
 
 static int take_value(struct diff *d, const struct item *i, struct cursor *c)
 {
     MDB_val key = i->range.after, value = read_value(c);
     enum db db = i->range.db;
+    if (!c->failed && db == DB_CHUNKS && value.mv_size == 0)
+        return -ENODATA; /* the donor's chunk is corrupt */
     bool is_stub = !c->failed && db == DB_CHUNKS && d->target.stubs > 0 &&
                    chunk_is_stub(value.mv_data, value.mv_size);
     /* The record hash does not cover the data of a chunk. */
     if (c->failed || (db == DB_CHUNKS && !is_stub && !chunk_is_sound(d->s, value)) ||
         range_hash(record_term(range_db_of(db, key), key, value)) != i->hash)
         return -EPROTO;
-    return is_stub && has_data_of(d, key, value) ? -ENODATA
-                                                 : spool_put(d->spool, db, key, value, i->hash);
+    return is_stub && !has_stub(d, key) ? -ENODATA : spool_put(d->spool, db, key, value, i->hash);
 }
 
 static int add_to_sum(void *context, MDB_val key, uint64_t sum)

@@ -16,10 +16,11 @@
 #include "fs/store/digest.h"
 #include "base/disk.h"
 #include "base/in_place.h"
+#include "base/log.h"
 #include "fs/store/environment.h"
 #include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/placeholder.h"
-#include "fs/store/maintenance/repair.h"
+#include "fs/store/maintenance/rescue.h"
 #include "fs/store/inode.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/lmdb/format.h"
@@ -286,7 +287,7 @@ static int check_digest(const struct store_import *i)
 /* The store that is replaced may have the only copy of a chunk that the new one lacks. */
 static int rescue_chunks(struct store_import *i)
 {
-    int rescued = store_repair_from(i->next, i->s);
+    int rescued = rescue_lost_chunks(i->next, i->s);
     return rescued > 0 ? store_import_settle(i) : rescued;
 }
 
@@ -453,6 +454,17 @@ static void leave_old(struct store *s, struct store_import *i)
     import_free(i, true);
 }
 
+/* Keeps the replaced store @s, which may have data that no other store has. */
+static void keep_old(const struct store *s)
+{
+    int rc = store_errno(mdb_env_sync(s->env, 1));
+    int renamed = placeholder_set_aside(s, s->name);
+    log_event(LOG_WARN,
+              "event=store_kept name=%s.bad error=\"%s\" what_to_do=\"the new store lacks file data "
+              "that this one may have; delete it once paxfs status names no damaged files\"",
+              s->name, renamed || rc ? strerror(renamed ? -renamed : -rc) : "");
+}
+
 int store_import_install(struct store *s, struct store_import *i,
                          void (*after)(void *context, struct store *former), void *context)
 {
@@ -478,6 +490,8 @@ int store_import_install(struct store *s, struct store_import *i,
         import_free(i, true);
         return rc;
     }
+    if (!s->is_placeholder && store_applied(s) > 0 && rescue_is_incomplete(i->next, s))
+        keep_old(s);
     /* The damaged store stays if it may have chunks that its replacement lacks. */
     bool is_redundant = s->is_placeholder && lost_set_totals(damage_lost_chunks(i->next)).count == 0;
     take_over(s, i);

@@ -88,18 +88,13 @@ int placeholder_remove_damaged(const struct store *s, uint64_t bytes_min)
     return rc;
 }
 
-static int set_aside(const struct store *s, const char *bad)
+int placeholder_set_aside(const struct store *s, const char *bad)
 {
-    int rc = bad[0] ? environment_exists(s, bad) : 0;
-    if (rc <= 0)
-        return rc;
     char from[PATH_MAX], to[PATH_MAX], name[64];
     snprintf(name, sizeof name, "%.32s%s", bad, aside_suffix);
-    rc = environment_path(from, s, bad, NULL);
+    int rc = environment_path(from, s, bad, NULL);
     if (rc == 0)
         rc = environment_path(to, s, name, NULL);
-    if (rc == 0)
-        rc = placeholder_remove_damaged(s, 0);
     if (rc)
         return rc;
     rc = FAULT_STEP("rename", to);
@@ -108,6 +103,15 @@ static int set_aside(const struct store *s, const char *bad)
     if (rc)
         return rc;
     return disk_sync_dir(s->state_dir);
+}
+
+static int set_aside(const struct store *s, const char *bad)
+{
+    int rc = bad[0] ? environment_exists(s, bad) : 0;
+    if (rc <= 0)
+        return rc;
+    rc = placeholder_remove_damaged(s, 0);
+    return rc ? rc : placeholder_set_aside(s, bad);
 }
 
 /* ---- the placeholder ---- */

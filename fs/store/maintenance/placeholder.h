@@ -20,10 +20,12 @@ void store_refuse(struct store *s);
  * -errno. */
 int store_open_placeholder(const char *state_dir, bool is_light, const char *bad, uint64_t slot,
                            const struct membership *m, struct store **out);
-/* Set the damaged store aside as STATE/@bad.bad (of those there is one at most), if it is still
+/* Set the damaged store aside as STATE/@bad.bad (in the place of any others), if it is still
  * there: @s takes its place for good. Until a snapshot is installed, the caller must remember
  * durably to open a placeholder again. 0 or -errno. */
 int placeholder_replace(struct store *s);
+/* Renames STATE/@bad to STATE/@bad.bad durably, and deletes nothing. Returns 0 or -errno. */
+int placeholder_set_aside(const struct store *s, const char *bad);
 /* Delete the damaged store that was set aside, if it takes @bytes_min or more. 0 or -errno. */
 int placeholder_remove_damaged(const struct store *s, uint64_t bytes_min);
 /* The slot of the last durable checkpoint, as far as that can still be read; 0: not. */

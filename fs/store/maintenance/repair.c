@@ -1,7 +1,6 @@
 #include "fs/store/maintenance/repair.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -80,31 +79,4 @@ int store_repair(struct store *s, const struct damaged *record, const void *valu
         return rc;
     damage_mend(s, record);
     return 0;
-}
-
-/* Returns 1 if the chunk is repaired, 0 if @other lacks it, or -errno. */
-static int repair_chunk_from(struct store *s, struct store *other, struct chunk_position chunk)
-{
-    uint8_t value[CHUNK_HEAD_SIZE + CHUNK_SIZE];
-    const struct damaged record = damage_of_chunk(chunk);
-    struct store_reader *reader;
-    if (store_look(other, &reader))
-        return 0;
-    int64_t size = store_record(reader, &record, value, sizeof value);
-    store_look_end(reader);
-    int rc = size < 0 ? -ESTALE : store_repair(s, &record, value, (size_t)size);
-    return rc == 0 ? 1 : rc == -ESTALE ? 0 : rc;
-}
-
-int store_repair_from(struct store *s, struct store *other)
-{
-    size_t count;
-    struct chunk_position *chunks = lost_set_list(damage_lost_chunks(s), &count);
-    int repaired = 0;
-    for (size_t i = 0; repaired >= 0 && i < count; i++) {
-        int rc = repair_chunk_from(s, other, chunks[i]);
-        repaired = rc < 0 ? rc : repaired + rc;
-    }
-    free(chunks);
-    return repaired;
 }

@@ -23,7 +23,5 @@ int64_t store_record(struct store_reader *r, const struct damaged *record, void 
  * the stub of a chunk. In a full store, @value also replaces a stub of the same slot, which changes
  * the digest to that of the other hosts. */
 int store_repair(struct store *s, const struct damaged *record, const void *value, size_t size);
-/* Repairs the lost chunks of @s that the local store @other has. Returns their number, or -errno. */
-int store_repair_from(struct store *s, struct store *other);
 
 #endif

@@ -43,6 +43,12 @@ def flip_record_of_small(c, k):
     flip_all(environment(c, k), SMALL, -1)
 
 
+def without_stubs(c):
+    """Call before the cluster starts. At its feature level, a change that needs corrupt file data will then fail."""
+    os.environ.pop("PAXFS_UNFINISHED", None)
+    return c
+
+
 def read_or_error(path):
     try:
         with open(path, "rb") as f:
