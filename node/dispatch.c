@@ -471,8 +471,7 @@ static void on_adopt(struct node *n, struct admin_request *r, const msgpack_obje
 
 static void on_backup(struct node *n, struct admin_request *r, const msgpack_object *params, int fd)
 {
-    (void)params;
-    backups_on_request(&n->backups, r, fd);
+    backups_on_request(&n->backups, r, admin_get_bool(params, "can_repeat", false), fd);
 }
 
 static void on_snapshot_backup(struct node *n, struct admin_request *r,

@@ -67,8 +67,8 @@ static uint64_t estimate_size(const char *state_dir)
     return size > unused ? size - unused : 0;
 }
 
-int backup_stream(const struct backup_source *from, int to, const char *where,
-                  struct admin_response *response)
+static int fetch(const struct backup_source *from, const struct buffer *params, int to,
+                 const char *where, struct admin_response *response)
 {
     int ends[2];
     struct drain d = {.to = to, .total = from->snapshot ? 0 : estimate_size(from->state_dir)};
@@ -84,8 +84,8 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
         complain("backup: cannot create a thread: %s", strerror(-rc));
         return rc;
     }
-    rc = admin_ask(from->state_dir, from->snapshot ? "snapshot_backup" : "backup",
-                   from->snapshot ? &from->params : nullptr, ends[1], ADMIN_UNLIMITED, response);
+    rc = admin_ask(from->state_dir, from->snapshot ? "snapshot_backup" : "backup", params, ends[1],
+                   ADMIN_UNLIMITED, response);
     close(ends[1]);
     pthread_join(d.thread, NULL);
     progress_erase();
@@ -99,4 +99,27 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
     if (rc == 0 && d.rc < 0)
         admin_response_deinit(response);
     return d.rc < 0 ? d.rc : rc < 0 ? -EIO : 0;
+}
+
+/* If the daemon may assume that its file data is intact, it saves one pass over that data. The
+ * output is then useless if a chunk turns out to be corrupt, so only a file allows this. */
+int backup_stream(const struct backup_source *from, int to, const char *where,
+                  struct admin_response *response)
+{
+    if (from->snapshot)
+        return fetch(from, &from->params, to, where, response);
+    struct buffer params = {};
+    pack_map(&params, 1);
+    pack_key_bool(&params, "can_repeat", to != STDOUT_FILENO);
+    int rc = fetch(from, &params, to, where, response);
+    buffer_deinit(&params);
+    if (rc < 0 || !admin_get_bool(&response->result, "must_repeat", false))
+        return rc;
+    admin_response_deinit(response);
+    if (ftruncate(to, 0) == 0 && lseek(to, 0, SEEK_SET) == 0)
+        return fetch(from, nullptr, to, where, response);
+    rc = -errno;
+    complain("backup: cannot write %s: %s; check the destination, then try again", where,
+             strerror(-rc));
+    return rc;
 }

@@ -13,8 +13,8 @@ struct backup_source {
     struct buffer params;         /* from snapshot_pair_pack() */
 };
 
-/* Writes the backup to @to, which messages call @where. Returns 0 with the daemon's @response, or
- * -errno after printing the error. */
+/* Writes the backup to @to, which is stdout or an empty file, and which messages call @where.
+ * Returns 0 with the daemon's @response, or -errno after printing the error. */
 int backup_stream(const struct backup_source *from, int to, const char *where,
                   struct admin_response *response);
 

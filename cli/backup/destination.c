@@ -295,9 +295,14 @@ static int publish(const struct destination *d, bool may_replace)
     return rename(d->temporary, d->file) < 0 ? -errno : 0;
 }
 
+/* A snapshot has the same slot in every backup, but each can lack other chunks. */
 static int publish_beside(struct destination *d, const struct contents *new)
 {
-    snprintf(d->other_name, sizeof d->other_name, "%s.incomplete-%" PRIu64, d->file, new->slot);
+    struct stat taken;
+    const int size =
+        snprintf(d->other_name, sizeof d->other_name, "%s.incomplete-%" PRIu64, d->file, new->slot);
+    for (unsigned number = 2; lstat(d->other_name, &taken) == 0; number++)
+        snprintf(d->other_name + size, sizeof d->other_name - (size_t)size, "-%u", number);
     complain("backup: %s was not replaced, because the new backup is incomplete", d->file);
     d->file = d->other_name;
     return publish(d, false);

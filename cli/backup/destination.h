@@ -17,7 +17,7 @@
 struct destination {
     const char *file;
     char dir[PATH_MAX], temporary[PATH_MAX];
-    char other_name[PATH_MAX + 32]; /* `file` points here if an incomplete backup needs it */
+    char other_name[PATH_MAX + 48]; /* `file` points here if an incomplete backup needs it */
     int fd;                         /* of the temporary file */
 };
 
@@ -30,8 +30,9 @@ struct destination {
  * Returns 1, after printing the error, if the name of such a backup is taken.
  *
  * An incomplete backup replaces no backup, not even an incomplete one, which may have other files
- * intact. It becomes FILE.incomplete-SLOT instead. Afterwards, *@is_incomplete describes `file`,
- * which can be an earlier backup of the same snapshot. */
+ * intact. It becomes FILE.incomplete-SLOT instead, with a further number if that name is taken.
+ * Afterwards, *@is_incomplete describes `file`, which can be an earlier backup of the same
+ * snapshot. */
 [[nodiscard]] int destination_commit(struct destination *d, bool is_behind, bool *is_incomplete);
 /* Deletes the temporary file, if it is left. */
 void destination_close(struct destination *d);

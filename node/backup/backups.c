@@ -37,6 +37,7 @@ struct backup {
     struct backups *all;
     struct admin_request *request;
     int out;
+    bool can_repeat; /* the client can discard the output */
     uint64_t began_ns;
     struct room_mark room_before;
     bool wants_room;
@@ -59,7 +60,9 @@ static int run(struct backup *b)
     struct view view;
     struct backup_patience patience = {.idle_ns = BACKUP_IDLE_NS, .is_cancelled = &b->is_cancelled};
     struct store *s = b->all->host->store;
-    int rc = data_check(s, &b->is_cancelled);
+    /* The check reads all file data once more, so it is left to a second attempt if possible. */
+    const bool checks_first = !b->can_repeat || lost_set_totals(damage_lost_chunks(s)).count > 0;
+    int rc = checks_first ? data_check(s, &b->is_cancelled) : 0;
     const bool is_incomplete = rc > 0;
     if (is_incomplete && store_level(s) < LEVEL_LOST_CHUNKS)
         return -ENODATA;
@@ -76,7 +79,7 @@ static int run(struct backup *b)
     rc = dump_write(&view, b->out, &b->header, &patience, &b->size,
                     is_incomplete ? &b->lost_chunks : NULL);
     view_close(&view);
-    /* A chunk that was corrupted after the check may have a good copy. */
+    /* A corrupt chunk that no check has found may have a good copy. */
     return rc == -EBADMSG && !store_is_unsound(s) ? -EAGAIN : rc;
 }
 
@@ -123,11 +126,13 @@ static void answer_error(struct backup *b)
 static void answer(struct backup *b)
 {
     struct buffer result = {0};
-    if (b->rc < 0) {
+    const bool must_repeat = b->rc == -EAGAIN && b->can_repeat;
+    if (b->rc < 0 && !must_repeat) {
         answer_error(b);
         return;
     }
-    pack_map(&result, 4);
+    pack_map(&result, 5);
+    pack_key_bool(&result, "must_repeat", must_repeat);
     pack_key_u64(&result, "lost_chunks", b->lost_chunks);
     pack_text(&result, "slot");
     pack_u64(&result, b->header.slot);
@@ -224,7 +229,7 @@ static bool is_pipe(int fd)
     return fd >= 0 && fstat(fd, &s) == 0 && S_ISFIFO(s.st_mode);
 }
 
-void backups_on_request(struct backups *all, struct admin_request *r, int fd)
+void backups_on_request(struct backups *all, struct admin_request *r, bool can_repeat, int fd)
 {
     struct host *h = all->host;
     char text[ADVICE_SIZE];
@@ -248,6 +253,7 @@ void backups_on_request(struct backups *all, struct admin_request *r, int fd)
     b->all = all;
     b->request = r;
     b->out = fd;
+    b->can_repeat = can_repeat;
     b->began_ns = clock_now_ns();
     b->room_before = room_mark(h);
     b->barrier = barrier;

@@ -25,8 +25,9 @@ struct backups {
 };
 
 /* Takes ownership of @fd, the write end of the pipe, or -1. Replies to @r when all data is
- * written. */
-void backups_on_request(struct backups *all, struct admin_request *r, int fd);
+ * written. With @can_repeat, the reply can be `must_repeat`: the output is useless, because a
+ * corrupt chunk was found too late. */
+void backups_on_request(struct backups *all, struct admin_request *r, bool can_repeat, int fd);
 /* Every tick; @backups: a struct backups. */
 void backups_tick(void *backups);
 /* Before the store closes. */
