@@ -2,7 +2,7 @@
 import glob, os, signal, time
 
 from corruption import (LINES, SMALL, STORE_EDIT, await_rebuilt, await_repaired, codes, environment, flip_all,
-                        flip_record_of_small, read_or_error, write_file)
+                        flip_record_of_small, read_or_error, without_stubs, write_file)
 from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_until
 
 MIB = 1 << 20
@@ -77,14 +77,14 @@ def a_host_that_is_alone_forgives_its_store_one_fault(c):
         check(not c.pid(1) or read_or_error(c.mnt(1, "file")) == LINES, "the file cannot be read")
 
 
-@test(limit=120)
-def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(c):
-    write_file(c, SMALL)
+def check_failed_replay(c, content, at, corrupt):
+    """The log rewrites the byte @at of a file, and corrupt(k) makes its replay fail."""
+    write_file(c, content)
     victim = c.follower()
     c.stop(victim) # which makes the last checkpoint
     c.start(victim, env=dict(c.environment(), PAXFS_CHECKPOINTS="off"))
     with open(c.mnt(victim, "file"), "r+b", 0) as f:
-        os.pwrite(f.fileno(), SMALL[:1], 0)
+        os.pwrite(f.fileno(), content[at:at + 1], at)
         os.fsync(f.fileno())
     c.check_equal()
     # After HINT_NS, the victim's next log batch records that the write is decided. Without a third host, each
@@ -97,17 +97,28 @@ def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(
             os.fsync(f.fileno())
     c.kill(victim)
     c.signal(third, signal.SIGCONT)
-    flip_record_of_small(c, victim)
+    corrupt(victim)
     c.start(victim, expect=None)
     check("assertion_failed" not in c.log(victim), "the daemon continued after a half-applied command")
 
     def is_readable():
         if "event=quarantine_ended" in c.log(victim):
             c.start(victim, expect=None) # mounts it, if it is not mounted
-        return read_or_error(c.mnt(victim, "file")) == SMALL
+        return read_or_error(c.mnt(victim, "file")) == content
     wait_until(is_readable, 40, "the file can be read")
     c.check_equal()
     check("replaying the log failed" in c.log(victim), "the replay did not meet the corrupt record")
+
+
+@test(limit=120)
+def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(c):
+    check_failed_replay(c, SMALL, 0, lambda k: flip_record_of_small(c, k))
+
+
+@test(up=False, limit=120)
+def without_stubs_a_host_that_replays_a_write_to_corrupt_data_rebuilds_itself(c):
+    check_failed_replay(without_stubs(c).up(), LINES, LINES.index(b"line %09d of" % 12346),
+                        lambda k: flip_all(environment(c, k), b"line %09d of" % 12345, 7))
 
 
 @test(limit=120)

@@ -2,17 +2,17 @@
 import os, re
 
 import trees
-from corruption import environment, flip_all
+from corruption import environment, flip_all, without_stubs
 from harness import PAXFS, check, run, test, wait_until
 
 
-def check_recovery(c, change):
-    """Corrupts the record of the file `bad` in front of its data, and runs the shell command @change."""
+def check_recovery(c, offset, change):
+    """Corrupts the byte at @offset from the data of the file `bad`, and runs the shell command @change."""
     mark = os.urandom(32)
     trees.write(c.mnt(1, "good"), b"kept")
     trees.write(c.mnt(1, "bad"), mark)
     c.stop(1)
-    flip_all(environment(c, 1), mark, -1)
+    flip_all(environment(c, 1), mark, offset)
     c.start(1)
     run("sh", "-c", change, cwd=c.mnt(1), expect=None)
     wait_until(lambda: "event=disk_failed" in c.log(1) and not c.running(), 30, "the daemon stops")
@@ -28,11 +28,16 @@ def check_recovery(c, change):
 
 @test(nodes=1)
 def a_sole_host_is_recovered_after_a_write_to_a_corrupt_record(c):
-    check_recovery(c, "echo more >>bad")
+    check_recovery(c, -1, "echo more >>bad")
+
+
+@test(nodes=1, up=False)
+def without_stubs_a_sole_host_is_recovered_after_a_write_to_corrupt_data(c):
+    check_recovery(without_stubs(c).up(), 7, "echo more >>bad")
 
 
 @test(nodes=1)
 def a_sole_host_is_recovered_after_the_removal_of_a_corrupt_record(c):
-    check_recovery(c, "rm bad")
+    check_recovery(c, -1, "rm bad")
     # Without a checkpoint between the removal and its failure, the file has returned.
     check(os.path.exists(c.mnt(1, "bad")) or "event=cannot_free" in c.log(1), "the daemon will free the record again")

@@ -4,7 +4,8 @@ import errno, os, shutil, signal, subprocess, time
 import harness, memory
 from arbiters import (SMALL_DISK, W, await_standby, begin, begin_with_different_stores, check_blocks, destroy,
                       make_outdated, recover, write_blocks)
-from corruption import LINES, SMALL, codes, environment, flip_all, flip_record_of_small, read_or_error, write_file
+from corruption import (LINES, SMALL, codes, environment, flip_all, flip_record_of_small, read_or_error, without_stubs,
+                        write_file)
 from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
 from releases import finish, level, next_programs
@@ -197,20 +198,32 @@ def a_corrupt_record_is_unreadable_until_the_other_data_host_returns(c):
     check("event=quarantine" not in c.log(b), "B gave up its store")
 
 
-@test(up=False, verify=False)
-def two_stores_that_are_both_corrupt_are_both_kept(c):
+def check_both_are_kept(c, content, at, corrupt):
+    """After corrupt(k), host k cannot apply a write to the byte @at of a file."""
     a, b = begin(c)
-    write_file(c, SMALL)
+    write_file(c, content)
     for k in a, b:
         c.stop(k) # which makes a checkpoint
         c.start(k)
     await_standby(c, a)
     for k in a, b:
-        flip_record_of_small(c, k)
-    subprocess.Popen(["dd", "if=/dev/zero", "of=" + c.mnt(a, "file"), "bs=1", "count=1", "conv=notrunc,fsync"])
+        corrupt(k)
+    subprocess.Popen(["dd", "if=/dev/zero", "of=" + c.mnt(a, "file"), "bs=1", "count=1", "conv=notrunc,fsync",
+                      "seek=%d" % at])
     for k in a, b:
         wait_until(lambda k=k: "event=disk_failed" in c.log(k) or "event=quarantine " in c.log(k), 30, "n%d stops" % k)
         check(not os.path.exists(c.state(k, "quarantine")), "n%d gave up its store" % k)
+
+
+@test(up=False, verify=False)
+def two_stores_that_are_both_corrupt_are_both_kept(c):
+    check_both_are_kept(c, SMALL, 0, lambda k: flip_record_of_small(c, k))
+
+
+@test(up=False, verify=False)
+def without_stubs_two_stores_with_corrupt_data_are_both_kept(c):
+    check_both_are_kept(without_stubs(c), LINES, LINES.index(b"line %09d of" % 12346),
+                        lambda k: flip_all(environment(c, k), b"line %09d of" % 12345, 7))
 
 
 @test(up=False)

@@ -449,13 +449,15 @@ Test(recover, interrupted_once_anywhere_the_second_try_ends_it, .timeout = 300)
     cr_assert_eq(system(command), 0);
 }
 
-/* The log creates two files, and then appends to a chunk whose record is corrupt. */
-static void check_abandoned(uint64_t decided, uint64_t kept)
+static const char text[] = "the bytes that become corrupt";
+enum { IN_DATA = 3, IN_CHECK = sizeof text };
+
+/* The log creates two files, and then appends to a chunk with a corrupt byte at @offset. */
+static void check_abandoned(size_t offset, uint64_t decided, uint64_t kept)
 {
-    static const char text[] = "the bytes that become corrupt";
     uint64_t ino = made(op_write(&f, store_fixture_find(&f, "/stored"), 0, text, sizeof text, 0));
     store_fixture_checkpoint(&f);
-    store_fixture_flip(&f, text, sizeof text, sizeof text); /* the record's check */
+    store_fixture_flip(&f, text, sizeof text, offset);
     const struct fs_command append = {
         .op = FS_WRITE, .ino = ino, .offset = sizeof text,
         .data = (const uint8_t *)text, .data_size = 1};
@@ -473,10 +475,30 @@ static void check_abandoned(uint64_t decided, uint64_t kept)
 
 Test(recover, the_changes_before_a_corrupt_record_are_stored)
 {
-    check_abandoned(3, 2);
+    check_abandoned(IN_CHECK, 3, 2);
 }
 
 Test(recover, an_abandoned_recovery_stores_no_undecided_change)
 {
-    check_abandoned(1, 1);
+    check_abandoned(IN_CHECK, 1, 1);
+}
+
+/* Without stubs, corrupt data stops the replay too. */
+static void setup_without_stubs(void)
+{
+    unsetenv("PAXFS_UNFINISHED");
+    setup();
+    cr_assert_lt(store_level(f.store), LEVEL_LOST_CHUNKS);
+}
+
+TestSuite(without_stubs, .init = setup_without_stubs, .fini = teardown);
+
+Test(without_stubs, the_changes_before_corrupt_data_are_stored)
+{
+    check_abandoned(IN_DATA, 3, 2);
+}
+
+Test(without_stubs, an_abandoned_recovery_stores_no_undecided_change)
+{
+    check_abandoned(IN_DATA, 1, 1);
 }
