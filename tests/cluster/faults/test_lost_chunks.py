@@ -1,9 +1,9 @@
 """Corrupt file data stops no host. It is repaired if any host has a good copy, and otherwise only its chunk fails."""
-import errno, os, time
+import errno, glob, os, time
 
 import light_member as light
-import outages, trees
-from corruption import DECISION_S, check_not_set_aside, codes, environment, flip_all, read_or_error
+import arbiters, outages, releases, transfers, trees
+from corruption import DECISION_S, check_not_set_aside, codes, environment, flip_all, read_or_error, without_stubs
 from files import errno_of
 from harness import PAXFS, check, run, test, wait_until
 from light_member import CHUNK
@@ -95,6 +95,26 @@ def a_zeroed_page_of_file_data_costs_only_its_chunk(c):
     wait_until(lambda: outages.paxfs(c, 1, "compact", expect=None).code == 0, 20, "the store can be copied")
     check_lost(c.mnt(1, "file"), data, {1, 2})
     os.unlink(c.mnt(1, "file"))
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+@test(nodes=1)
+def a_flipped_bit_in_the_header_of_a_page_costs_nothing(c):
+    files = {name: create(c, name) for name in ("read", "saved", "replaced")}
+    with paused(c, 1), open(environment(c, 1), "r+b", 0) as f:
+        content = f.read()
+        for data in files.values():
+            for offset, field in (MIDDLE, 12), (LAST, 10): # the number of pages, and the flags
+                at = content.index(data[offset:offset + MARK_SIZE]) // PAGE * PAGE + field
+                os.pwrite(f.fileno(), bytes([content[at] ^ 0x02]), at)
+    files["replaced"] = light.create(c, "replaced", SIZE)
+    check_chunks(c.mnt(1, "read"), files["read"])
+    files["read"] += append(c.mnt(1, "read"), b"one more line\n")
+    outages.paxfs(c, 1, "backup", os.path.join(c.dir, "backup"))
+    outages.paxfs(c, 1, "compact")
+    for name, data in files.items():
+        check_chunks(c.mnt(1, name), data)
     await_no_damage(c)
     check_no_host_stopped(c)
 
@@ -270,3 +290,88 @@ def a_light_member_reads_chunks_that_are_corrupt_on_different_hosts(c):
     for k in HOSTS:
         corrupt(c, [k], data, (k - 1) * CHUNK + 100)
     light.check_read(c, "file", data)
+
+
+@test(up=False)
+def a_cluster_rises_to_stubs_with_corrupt_chunks_and_appends_to_them(c):
+    without_stubs(c).up()
+    files = {name: create(c, name) for name in ("lost", "repaired")}
+    corrupt(c, HOSTS, files["lost"], LAST)
+    check_lost(c.mnt(1, "lost"), files["lost"], {2})
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    for k in HOSTS:
+        c.stop(k)
+        c.start(k)
+    corrupt(c, [1, 2], files["repaired"], LAST)
+    leader = c.leader()
+    check(releases.level(c, leader) == releases.FLOOR, "the feature level has already risen")
+    wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
+    releases.finish(c, leader)
+    releases.await_level(c, releases.FLOOR + 1)
+    for name in files:
+        files[name] += append(c.mnt(1, name), b"one more line\n")
+    for k in HOSTS:
+        check_lost(c.mnt(k, "lost"), files["lost"], {2})
+        check_chunks(c.mnt(k, "repaired"), files["repaired"])
+    os.unlink(c.mnt(1, "lost"))
+    await_no_damage(c)
+    check_no_host_stopped(c)
+
+
+def leave_only_good_copy(c):
+    """Of two data hosts, A has a corrupt file, and B is stopped. A transfer can be incremental. Returns A, B and the data."""
+    a, b = arbiters.begin(c.give_disks(transfers.DISK))
+    transfers.write(c.mnt(a, "cold"), transfers.COLD_MIB)
+    data = create(c, "file")
+    c.stop(b)
+    corrupt(c, [a], data, MIDDLE, LAST)
+    return a, b, data
+
+
+def await_intact(c, name, data):
+    for k in c.data_hosts():
+        wait_until(lambda k=k: read_or_error(c.mnt(k, name)) == data, 40, "n%d has all of %s" % (k, name))
+        check_not_set_aside(c, k)
+
+
+@test(up=False)
+def a_transfer_keeps_the_only_good_copy_of_chunks_that_a_copy_has_moved(c):
+    a, b, data = leave_only_good_copy(c)
+    trees.write(c.mnt(a, "copy"), b"")
+    copy_range(c.mnt(a, "file"), c.mnt(a, "copy"), 0)
+    transfers.outrun_logs(c, b, a)
+    c.start(b, expect=None)
+    wait_until(lambda: outages.transfers(c, b), 30, "n%d installs a transfer" % b)
+    c.start(b, expect=None) # mounts it, if it is not mounted
+    for name in "file", "copy":
+        await_intact(c, name, data)
+    await_no_damage(c)
+
+
+@test(up=False, unfinished=True)
+def the_log_stays_for_the_host_that_has_the_chunk_from_before_an_append(c):
+    a, b, data = leave_only_good_copy(c)
+    data += append(c.mnt(a, "file"), b"one more line\n")
+    await_named(c, a, ("/file", None))
+    for _ in range(10): # three times the usual size of the log
+        transfers.write(c.mnt(a, "hot"), transfers.HOT_MIB)
+    missed = c.status(a)["slot_applied"]
+    c.start(b)
+    await_intact(c, "file", data)
+    check(not outages.transfers(c, b), "n%d needed a transfer" % b)
+    wait_until(lambda: c.status(a)["log"]["slot_first"] > missed // 2, 30, "the log is collected")
+
+
+@test(up=False, unfinished=True, verify=False)
+def a_full_disk_ends_the_wait_for_that_host_which_then_keeps_its_store(c):
+    a, b, data = leave_only_good_copy(c)
+    append(c.mnt(a, "file"), b"one more line\n")
+    await_named(c, a, ("/file", None))
+    transfers.outrun_logs(c, b, a)
+    check("event=log_dropped" in c.log(a), "the log was collected without a warning")
+    c.start(b, expect=None)
+    wait_until(lambda: outages.transfers(c, b), 60, "n%d installs a transfer" % b)
+    (kept,) = glob.glob(c.state(b, "store.*.bad", "data.mdb"))
+    check(data[LAST:LAST + MARK_SIZE] in trees.read(kept), "the kept store lacks the chunk")
+    check("event=store_kept" in c.log(b), "the log does not name the kept store")
+    check_no_host_stopped(c)

@@ -76,17 +76,28 @@ def check_restores(c, chain, files, lacking):
     run(PAXFS, "fsck", restored.state)
 
 
-def repair_and_save(c):
-    """The scrubber rests, so only the backup can find the corruption."""
-    files, path = create(c, "first", "second"), os.path.join(c.dir, "whole.pax")
-    snapshot(c, 1, "create", "one")
+def await_scrubber(c):
     c.check_equal()
     wait_until(lambda: b"paxfs_scrub_passes_total 0" not in read(c.mnt(1, ".paxfs", "metrics")), 60, "the scrubber rests")
+
+
+def back_up_to_stdout(c, path, **options):
+    run("sh", "-c", '"$@" >"$0"', path, PAXFS, "backup", "-", "--state", c.state(1), **options)
+    return path
+
+
+def repair_and_save(c):
+    """The scrubber rests, so only the backup can find the corruption."""
+    files, path = create(c, "first", "second", "third"), os.path.join(c.dir, "whole.pax")
+    snapshot(c, 1, "create", "one")
+    await_scrubber(c)
     flip_all(environment(c, 1), files["first"][BAD:BAD + 32], 7)
     check_extracts(c, [back_up(c, 1, "one")], files)
     flip_all(environment(c, 1), files["second"][BAD:BAD + 32], 7)
     backup(c, 1, path)
     check_extracts(c, [path], files)
+    flip_all(environment(c, 1), files["third"][BAD:BAD + 32], 7)
+    check_extracts(c, [back_up_to_stdout(c, path)], files)
 
 
 @test(unfinished=True)
@@ -97,6 +108,36 @@ def a_backup_repairs_a_chunk_that_another_host_has(c):
 @test()
 def a_backup_repairs_a_chunk_at_the_finished_level_too(c):
     repair_and_save(c)
+
+
+@test(nodes=1, unfinished=True, verify=False)
+def a_backup_verifies_intact_data_once_and_omits_a_chunk_that_it_finds_corrupt(c):
+    def bytes_read(): # the export itself uses the map, which does not count
+        return int(read("/proc/%d/io" % c.pid(1)).split()[1])
+    await_scrubber(c)
+    files, path = {"file": os.urandom(500 * CHUNK)}, os.path.join(c.dir, "whole.pax")
+    write(c.mnt(1, "file"), files["file"])
+    c.check_equal()
+    before = bytes_read()
+    backup(c, 1, path)
+    passes = (bytes_read() - before) / len(files["file"])
+    check(round(passes) == 1, "the daemon has verified the data %.1f times" % passes)
+    os.unlink(path)
+    flip_all(environment(c, 1), files["file"][BAD:BAD + 32], 7)
+    backup(c, 1, path, expect=3)
+    check_extracts(c, [path], files, ["file"])
+
+
+@test(nodes=1, unfinished=True, verify=False)
+def each_repetition_of_an_incomplete_backup_gets_a_name_of_its_own(c):
+    files = create(c, "file", "sound")
+    snapshot(c, 1, "create", "one")
+    corrupt(c, [1], files["file"])
+    for _ in range(4):
+        path = back_up(c, 1, "one", lacks_data=True)
+    check(len(glob.glob(path + "*")) == 4, "a backup was replaced")
+    for repeated in glob.glob(path + "*"):
+        check_extracts(c, [repeated], files, ["file"])
 
 
 @test(nodes=1, unfinished=True, verify=False)
@@ -120,9 +161,7 @@ def a_single_backup_saves_the_rest_and_replaces_no_backup(c):
     check_extracts(c, [incomplete], files, lacking)
     check_extracts(c, [incomplete], files, lacking, ["--salvage"])
     check_restores(c, [incomplete], {name: files[name] for name in files if name != "link"}, ["corrupt", "patched"])
-    stream = os.path.join(c.dir, "stream")
-    run("sh", "-c", '"$@" >"$0"', stream, PAXFS, "backup", "-", "--state", c.state(1), expect=3)
-    check_extracts(c, [stream], files, lacking)
+    check_extracts(c, [back_up_to_stdout(c, os.path.join(c.dir, "stream"), expect=3)], files, lacking)
 
     for name in lacking:
         write(c.mnt(1, name), files[name])

@@ -10,8 +10,9 @@
 #include "fs/store/chunk.h"
 #include "fs/store/inode.h"
 #include "fs/store/light_digest.h"
+#include "fs/store/maintenance/rescue.h"
 #include "fs/store/maintenance/damaged_files.h"
-#include "fs/store/maintenance/repair.h"
+#include "fs/store/maintenance/import.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_checks.h"
@@ -123,7 +124,7 @@ static void expect_repair(struct store_fixture *f)
 {
     (void)store_fixture_scrub(f);
     cr_assert_not(store_is_unsound(f->store));
-    cr_assert_geq(store_repair_from(f->store, intact.store), 0);
+    cr_assert_geq(rescue_lost_chunks(f->store, intact.store), 0);
     cr_assert_eq(f->store->meta.stubs, 0);
     cr_assert_not(store_fixture_has_damage(f));
     cr_assert(same_digest(store_fixture_digest(f), store_fixture_digest(&intact)));
@@ -225,7 +226,7 @@ Test(lost, a_stub_takes_only_its_own_version)
 {
     make_stub();
     op_write(&intact, inos[0], CHUNK_SIZE + 2, "y", 1, 0);
-    cr_expect_eq(store_repair_from(victim.store, intact.store), 0);
+    cr_expect_eq(rescue_lost_chunks(victim.store, intact.store), 0);
     op_write(&victim, inos[0], CHUNK_SIZE + 2, "y", 1, 0);
     expect_repair(&victim);
 }
@@ -278,15 +279,87 @@ Test(lost, a_compaction_carries_stubs_and_corrupt_chunks)
     expect_repair(&victim);
 }
 
-Test(lost, an_incremental_transfer_carries_a_stub)
+Test(lost, a_lost_chunk_does_not_stop_the_scan_for_the_light_digest)
+{
+    corrupt(0, 100);
+    cr_assert_eq(count_lost(&victim), 1);
+    store_fixture_begin(&victim);
+    victim.store->meta.light = (struct light_sum){};
+    cr_assert_eq(light_digest_step(victim.store, UINT64_MAX), 0);
+    store_fixture_commit(&victim);
+    cr_expect(store_fixture_is_scanned(&victim));
+}
+
+Test(lost, an_incremental_transfer_replaces_a_stub_with_a_later_one)
 {
     struct store_fixture receiver;
     make(&receiver, LEVEL_LOST_CHUNKS);
     make_stub();
+    store_fixture_install(&receiver, &victim);
+    store_diff_build_sums(&receiver);
+    write_both(0, CHUNK_SIZE + 2, "y", 1);
     cr_assert_eq(store_diff_run(&transfer, &victim, &receiver), 0);
     cr_expect_eq(count_lost(&receiver), 1);
     expect_repair(&receiver);
     store_fixture_deinit(&receiver);
+}
+
+Test(lost, a_transfer_keeps_the_store_that_has_an_earlier_version_of_a_stub)
+{
+    struct store_fixture receiver;
+    make(&receiver, LEVEL_LOST_CHUNKS);
+    make_stub();
+    cr_assert_eq(store_diff_run(&transfer, &victim, &receiver), -ENODATA);
+    store_fixture_install(&receiver, &victim);
+    cr_expect(has_file(receiver.dir, "store.1.bad"));
+    write_both(0, CHUNK_SIZE + 2, "y", 1);
+    store_fixture_install(&receiver, &victim);
+    store_fixture_reopen(&receiver);
+    cr_expect(has_file(receiver.dir, "store.1.bad"));
+    cr_expect_not(has_file(receiver.dir, "store.2.bad"), "it lacked the chunk too");
+    store_fixture_deinit(&receiver);
+}
+
+static void install_with_corrupt_data(struct store *to, struct store *from)
+{
+    struct store_copy copy = store_copy_of(from);
+    struct store_import *import;
+    cr_assert_eq(store_import_begin(to, &import), 0);
+    cr_assert_eq(store_import_write(import, copy.bytes, copy.size), 0);
+    store_import_accept_corrupt_data(import);
+    cr_assert_eq(store_import_finish(import, 0), 0);
+    cr_assert_eq(store_import_install(to, import, nullptr, nullptr), 0);
+    store_copy_free(&copy);
+}
+
+/* Only the victim applies @c, which moves its corrupt chunk to another key. */
+static void check_rescue_after(const struct fs_command *c)
+{
+    corrupt(0, CHUNK_SIZE + 100);
+    cr_assert_eq(store_fixture_apply(&victim, c).error, 0);
+    cr_assert_eq(store_diff_run(&transfer, &victim, &intact), -EBADMSG, "a repair may succeed");
+    cr_assert_eq(store_diff_run(&transfer, &victim, &intact), -ENODATA);
+    install_with_corrupt_data(intact.store, victim.store);
+    cr_expect_not(has_file(intact.dir, "store.1.bad"));
+    cr_expect_eq(store_fixture_problems(&intact), 0);
+    expect_repair(&victim);
+}
+
+Test(lost, a_transfer_keeps_a_chunk_that_a_copy_has_moved)
+{
+    check_rescue_after(
+        &(struct fs_command){.op = FS_COPY, .ino = inos[1], .from_ino = inos[0], .size = SIZE});
+}
+
+Test(lost, a_transfer_keeps_a_chunk_that_a_snapshot_has_moved)
+{
+    apply_both(&(struct fs_command){.op = FS_SNAPSHOT, .name = "s", .name_size = 1});
+    check_rescue_after(&(struct fs_command){.op = FS_WRITE,
+                                            .ino = inos[0],
+                                            .offset = CHUNK_SIZE,
+                                            .data = contents[1],
+                                            .data_size = CHUNK_SIZE,
+                                            .size = CHUNK_SIZE});
 }
 
 Test(lost, a_transfer_keeps_the_receivers_copy_of_a_chunk_that_the_donor_lacks)
