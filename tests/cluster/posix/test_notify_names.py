@@ -285,7 +285,6 @@ def an_index_follows_a_directory_that_moves_below_its_old_name_or_above_its_pare
 def renames_are_paired_only_once_the_last_release_cannot_take_the_mount_over(c):
     """That release would execute the call. A rename that waits during the rise arrives as a pair."""
     previous = released_programs(c)
-    del previous.environment["PAXFS_UNFINISHED"] # with it, that release claims the next feature level too
     previous.up()
     for k in 1, 2:
         c.stop(k)
