@@ -16,7 +16,7 @@
 #define BACKUP_LACKS_LEVEL                                                                         \
     "this host's store is damaged, and no reachable host has a good copy of some file data. A "    \
     "backup can leave that data out once the cluster is upgraded; until then, restore or delete "  \
-    "the files that %s names"
+    "the files that %s names, and close any deleted ones"
 
 struct backups {
     struct host *host;
