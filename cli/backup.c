@@ -94,7 +94,8 @@ static int tell_incomplete(const struct admin_response *response, const char *wh
 {
     const uint64_t count = admin_get_u64(&response->result, "lost_chunks", 0);
     complain("backup: %s is incomplete: it lacks %" PRIu64 " chunk%s of file data, of which no "
-             "reachable host has a good copy. Keep the earlier backups. %s names the files; "
+             "reachable host has a good copy. Keep the earlier backups. paxfs backup ls lists the "
+             "files of this backup that lack data, and %s names up to 32 files and snapshots; "
              "restore or delete them, or start the hosts that are down, then repeat the backup",
              where, count, count == 1 ? "" : "s", COMMAND("status"));
     return BACKUP_INCOMPLETE;

@@ -112,12 +112,12 @@ int dump_write(const struct view *v, int fd, const struct backup_header *h,
     d->patience = patience;
     d->writer.sink = (struct framing_sink){put, d};
     int rc = write_tables(d, h);
-    uint64_t lost = 0;
+    struct audit_losses lost = {};
     if (rc == 0)
         rc = audit_after_export(v, patience->is_cancelled, &lost);
     if (lost_chunks)
-        *lost_chunks = lost;
-    else if (rc == 0 && lost > 0)
+        *lost_chunks = lost.affect_named_files ? lost.chunks : 0;
+    else if (rc == 0 && lost.chunks > 0)
         rc = -EBADMSG;
     if (rc == 0)
         rc = framing_write_end(&d->writer);

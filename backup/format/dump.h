@@ -10,8 +10,8 @@
 
 /* Writes the state @v to @fd, which does not block, and sets *@size. The backup gets its end only
  * if the state passes audit_after_export(). Lost chunks are written as they are, and counted in
- * *@lost_chunks; if that is nullptr, they are refused with -EBADMSG. Returns 0; -EBADMSG; or an
- * error of backup_put(). */
+ * *@lost_chunks, unless all belong to deleted files; if that is nullptr, they are refused with
+ * -EBADMSG. Returns 0; -EBADMSG; or an error of backup_put(). */
 int dump_write(const struct view *v, int fd, const struct backup_header *h,
                const struct backup_patience *patience, uint64_t *size, uint64_t *lost_chunks);
 

@@ -4,6 +4,7 @@
 
 #include "backup/read/walk.h"
 #include "fs/store/chunk.h"
+#include "fs/store/maintenance/damaged_files.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/damage.h"
 
@@ -41,6 +42,7 @@ static bool visit(void *search, struct walk_entry *e)
 
 int incomplete_find(struct chain *c, struct store *s)
 {
+    static const _Atomic bool never;
     struct search x = {.chain = c};
     struct fs_attr root;
     if (s->meta.stubs == 0 && lost_set_totals(damage_lost_chunks(s)).count == 0)
@@ -51,10 +53,12 @@ int incomplete_find(struct chain *c, struct store *s)
     rc = store_getattr(x.reader, FS_ROOT_INO, &root);
     if (rc == 0)
         rc = walk_tree(x.reader, &root, "", &(struct walk_visitor){&x, visit, nullptr});
-    store_look_end(x.reader);
     if (rc == 0)
         rc = x.rc;
     if (rc == 0 && c->lost.count == 0)
+        rc = damaged_files_exist(x.reader, damage_lost_chunks(s), &never);
+    store_look_end(x.reader);
+    if (rc > 0)
         rc = salvage_losses_add(&c->losses, SALVAGE_LOST_HISTORY, "", nullptr);
     return rc;
 }

@@ -71,8 +71,7 @@ static void set_restorable(struct file *f, const struct chain *c, size_t index)
     if (f->result == RESULT_OK)
         return;
     if (has_names && losses->of->kind == SALVAGE_LOST_HISTORY)
-        snprintf(f->error, sizeof f->error,
-                 "it lacks file data that only snapshots or deleted files have");
+        snprintf(f->error, sizeof f->error, "it lacks file data that only snapshots have");
     else
         snprintf(f->error, sizeof f->error,
                  "it lacks data of %.800s%s; paxfs backup ls lists such files, which need an "
@@ -279,6 +278,10 @@ static int print_as_json(const struct files *all, bool is_restorable)
 static int print_results(const struct files *all, bool as_json)
 {
     int code = RESTORABLE_YES;
+    int width = (int)strlen(result_names[RESULT_SKIPPED]);
+    for (size_t i = 0; i < all->count; i++)
+        if (all->of[i].result == RESULT_INCOMPLETE)
+            width = (int)strlen(result_names[RESULT_INCOMPLETE]);
     for (size_t i = 0; i < all->count; i++) {
         const struct file *f = &all->of[i];
         if (f->result == RESULT_FAILED)
@@ -286,7 +289,7 @@ static int print_results(const struct files *all, bool as_json)
         else if (f->result == RESULT_INCOMPLETE && code == RESTORABLE_YES)
             code = RESTORABLE_PARTLY;
         if (!as_json)
-            printf("%-7s %s%s%s\n", result_names[f->result], ESCAPED(f->path),
+            printf("%-*s %s%s%s\n", width, result_names[f->result], ESCAPED(f->path),
                    f->error[0] ? ": " : "", ESCAPED(f->error));
     }
     if (as_json && print_as_json(all, code == RESTORABLE_YES) < 0)

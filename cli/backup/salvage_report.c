@@ -16,9 +16,8 @@ static const struct {
                                       "set the schedule and the quotas again"},
     [SALVAGE_LOST_ENTRIES] = {NULL, "names may be missing from any directory; compare the result "
                                     "with another backup"},
-    [SALVAGE_LOST_HISTORY] =
-        {NULL, "the backup lacks file data that only snapshots or deleted files have; to get "
-               "those versions, use an earlier backup"},
+    [SALVAGE_LOST_HISTORY] = {NULL, "the backup lacks file data that only snapshots have; to get "
+                                    "those versions, use an earlier backup"},
     [SALVAGE_UNPROVEN] = {NULL, "the format of this backup cannot prove that its intact parts "
                                 "belong together; check the result if another backup may have "
                                 "overwritten a part of the file"},

@@ -17,6 +17,7 @@
 #include "node/report/health/beginning.h"
 #include "node/report/health/distant_leader.h"
 #include "node/report/health/late_events.h"
+#include "node/report/health/lost_report.h"
 #include "node/report/health/outage.h"
 #include "node/report/health/remedies.h"
 #include "node/report/health/redundancy.h"
@@ -281,6 +282,8 @@ static void judge_state(const struct sources *s, struct health *health)
                  h->keeps_damaged ? "this host's store is unusable; no other copy known"
                                   : "this host's store is quarantined",
                  s->quarantine->reason);
+    } else if (!store_is_unsound(h->store)) {
+        lost_report_add_reason(s->quarantine->repair, health);
     } else if (store_damage(h->store, &damage)) {
         struct reason *r = health_add_reason(
             health, IMPACT_DEGRADED, "damaged",

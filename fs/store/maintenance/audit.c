@@ -7,6 +7,7 @@
 #include "fs/store/digest.h"
 #include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/guard.h"
+#include "fs/store/maintenance/damaged_files.h"
 #include "fs/store/maintenance/recheck.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/record.h"
@@ -19,6 +20,7 @@ struct audit {
     bool reads_data;
     uint64_t sum[2];
     uint64_t lost_chunks;
+    struct lost_set *lost; /* unlike the store's set, it is not changed by repairs */
 };
 
 static bool must_stop(const struct audit *a)
@@ -44,6 +46,7 @@ static int add_next_value(struct audit *a, struct record_cursor *cursor, enum db
     if (rc == 0 && db == DB_CHUNKS && chunk_verify(a->s, key, value) != 0) {
         if (!chunk_is_lost(a->s, value))
             return -EBADMSG;
+        lost_set_add(a->lost, record_key_read_position(key));
         a->lost_chunks++;
     }
     if (rc == 0)
@@ -115,14 +118,21 @@ int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struc
 }
 
 int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled,
-                       uint64_t *lost_chunks)
+                       struct audit_losses *losses)
 {
     struct audit a = {.s = v->source.s,
                       .txn = v->source.txn,
                       .is_cancelled = is_cancelled,
                       .file_size_max = UINT64_MAX,
-                      .reads_data = true};
-    int rc = compare(&a);
-    *lost_chunks = a.lost_chunks;
-    return rc;
+                      .reads_data = true,
+                      .lost = lost_set_new()};
+    struct store_reader reader = {.s = v->borrowed, .txn = a.txn, .is_open = true};
+    int rc = a.lost ? compare(&a) : -ENOMEM;
+    if (rc == 0 && a.lost_chunks > 0)
+        rc = lost_set_totals(a.lost).count < a.lost_chunks
+                 ? 1
+                 : damaged_files_exist(&reader, a.lost, is_cancelled);
+    *losses = (struct audit_losses){a.lost_chunks, rc > 0};
+    lost_set_free(a.lost);
+    return rc < 0 ? rc : 0;
 }

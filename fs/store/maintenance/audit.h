@@ -17,6 +17,11 @@ int store_audit(struct store *s, const _Atomic bool *is_cancelled);
 /* For a caller that has itself computed the @sum of all records of the commit with @meta. */
 int audit_sum(const struct store *s, const uint64_t sum[2], const struct meta *meta);
 
+struct audit_losses {
+    uint64_t chunks;
+    bool affect_named_files; /* live ones, or in snapshots */
+};
+
 /* A restore refuses a backup with any corrupt page or record. These two functions surround an
  * export, and together make the same checks. The first walks the pages, so that LMDB can copy them,
  * and opens @v. The second reads all records and file data of @v; any other page of the export was
@@ -24,6 +29,6 @@ int audit_sum(const struct store *s, const uint64_t sum[2], const struct meta *m
  * cannot be backed up, and gives -EREMOTE. Lost chunks are only counted. */
 int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struct view *v);
 int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled,
-                       uint64_t *lost_chunks);
+                       struct audit_losses *losses);
 
 #endif

@@ -47,6 +47,30 @@ static void name_files(const struct damaged_files *files, struct reason *r)
         "host's disk and memory");
 }
 
+void lost_report_add_reason(const struct repair *repair, struct health *health)
+{
+    const struct damaged_files *files = repair->search.files;
+    const uint64_t count = lost_set_totals(damage_lost_chunks(repair->host->store)).count;
+    if (count == 0)
+        return;
+    if (files && count <= files->unnamed_chunks) {
+        struct reason *r = health_add_reason(
+            health, IMPACT_NONE, "damaged_deleted",
+            "check this host's disk and memory. The data is freed when no host can have these "
+            "files open any more");
+        (void)snprintf(r->text, sizeof r->text,
+                       "file data is damaged on this host, but only in deleted files");
+        return;
+    }
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "damaged",
+        "start any data host that is down, so that it can supply the data. For root, %s names the "
+        "files as soon as this host has found them",
+        COMMAND("status"));
+    (void)snprintf(r->text, sizeof r->text,
+                   "file data is damaged on this host, and partly unreadable");
+}
+
 void lost_report_name(const struct repair *repair, struct health *health)
 {
     const struct damaged_files *files = files_of(repair);

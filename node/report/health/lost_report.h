@@ -6,6 +6,8 @@
 #include "node/integrity/repair.h"
 #include "node/report/health/reasons.h"
 
+/* Adds the reason for lost chunks, if there are any, without names. */
+void lost_report_add_reason(const struct repair *repair, struct health *health);
 /* Puts the names into the reason `damaged`. */
 void lost_report_name(const struct repair *repair, struct health *health);
 /* Adds the key `damaged_files` to the open map, if there are any. */
