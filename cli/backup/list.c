@@ -1,5 +1,6 @@
 #include "cli/backup/list.h"
 
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/exit_codes.h"
@@ -8,7 +9,7 @@
 #include "cli/common/print.h"
 #include "rpc/admin.h"
 
-#define ROW "%-8s %-4s %10s  %s\n"
+#define ROW "%-*s %-4s %10s  %s\n"
 
 enum { ATTEMPTS = 3 };
 
@@ -60,10 +61,14 @@ static int print_as_json(const struct catalog *c)
 static void print_as_table(const struct catalog *c)
 {
     char size[UNITS_TEXT_SIZE];
-    printf(ROW, "STATE", "KEPT", "SIZE", "FILE");
+    int width = 8;
+    for (const struct backup_entry *e = c->entries; e < c->entries + c->count; e++)
+        if (is_shown(e) && (int)strlen(state_of(e)) > width)
+            width = (int)strlen(state_of(e));
+    printf(ROW, width, "STATE", "KEPT", "SIZE", "FILE");
     for (const struct backup_entry *e = c->entries; e < c->entries + c->count; e++)
         if (is_shown(e))
-            printf(ROW, state_of(e), e->is_kept ? "yes" : "no",
+            printf(ROW, width, state_of(e), e->is_kept ? "yes" : "no",
                    e->is_missing ? "-" : units_bytes(e->bytes, size), e->name);
     advice_on_losses(c);
 }
