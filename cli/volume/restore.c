@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "base/text/advice.h"
+#include "cli/snapshot/restore/lost_data.h"
 #include "cli/snapshot/restore/overwrite.h"
 
 struct restore {
@@ -43,9 +44,10 @@ static enum overwrite_result execute(struct overwrite *run)
     struct volume_restore *volume = ((struct restore *)run)->volume;
     if (!volume->is_repeat && volume_restore_begin(volume) < 0)
         return OVERWRITE_REFUSED;
-    bool is_complete =
-        overwrite_execute(run) == OVERWRITE_COMPLETE && volume_restore_finish(volume) == 0;
-    return is_complete ? OVERWRITE_COMPLETE : OVERWRITE_INCOMPLETE;
+    /* Repeating cannot bring lost data back, so the volume must not wait for that. */
+    const enum overwrite_result result = overwrite_execute(run);
+    const bool is_over = result == OVERWRITE_COMPLETE || result == OVERWRITE_WITHOUT_LOST;
+    return is_over && volume_restore_finish(volume) == 0 ? result : OVERWRITE_INCOMPLETE;
 }
 
 static const struct overwrite_steps steps = {plan, save_undo, delete_undo, execute};
@@ -86,8 +88,10 @@ static int fail(const struct restore *r, enum overwrite_result result)
         return fail_shortage(r);
     if (result == OVERWRITE_REFUSED)
         return volume_restore_fail(r->volume, VOLUME_FAILED, describe_refusal(r));
-    snprintf(message, sizeof message,
-             "it is not completely restored; run the command again to complete it%s%s",
+    snprintf(message, sizeof message, "%s%s%s",
+             result == OVERWRITE_WITHOUT_LOST
+                 ? "it " LOST_DATA_OMITTED
+                 : "it is not completely restored; run the command again to complete it",
              undo[0] ? "; the previous files are in its snapshot " : "", undo);
     if (r->run.error == ENOSPC)
         r->volume->missing_bytes = r->run.missing_space;

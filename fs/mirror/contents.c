@@ -95,6 +95,21 @@ int mirror_contents_compare(int source, int target, uint64_t size, struct mirror
     return rc;
 }
 
+int mirror_contents_read(int source, struct mirror_range range)
+{
+    struct mirror_range extent = {};
+    char *bytes = malloc(READ_SIZE);
+    int rc = bytes ? 0 : -ENOMEM;
+    for (uint64_t start = range.start, end; rc == 0 && start < range.end; start = end) {
+        rc = advance(source, start, range.end, &extent);
+        end = extent.is_hole ? extent.end : MIN(extent.end, start + READ_SIZE);
+        if (rc == 0 && !extent.is_hole)
+            rc = read_exactly(source, bytes, start, end);
+    }
+    free(bytes);
+    return rc;
+}
+
 struct mirror_range mirror_ranges_span(const struct mirror_ranges *r)
 {
     return r->count ? (struct mirror_range){r->list[0].start, r->list[r->count - 1].end, false}

@@ -26,6 +26,9 @@ int mirror_contents_compare(int source, int target, uint64_t size, struct mirror
 /* Returns true if a single call makes the bytes of @target equal: a truncation, or a copy of the
  * span of its differences @r that paxfs applies as one command. */
 bool mirror_contents_is_atomic(int source, int target, const struct mirror_ranges *r);
+/* Reads the data in @range, and discards it. @source has O_DIRECT, so that no cache hides a loss.
+ */
+int mirror_contents_read(int source, struct mirror_range range);
 /* Copies a part of @range, and advances its start. Within paxfs, the files then share the data. */
 int mirror_contents_copy(int source, int target, struct mirror_range *range);
 

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/privileges.h"
+#include "fs/mirror/lost_files.h"
 #include "fs/mirror/steps.h"
 
 /* Each copy waits for the disks of a majority, and concurrent ones share that wait. Restoring 300
@@ -39,7 +40,7 @@ struct executor {
 static bool concerns_one_file(int error)
 {
     static const int errors[] = {EAGAIN, EEXIST, ENOENT, ENOTEMPTY, ENOTDIR, EISDIR, EBUSY,
-                                 EMLINK, EDQUOT, EROFS,  ETXTBSY,   EACCES,  EPERM};
+                                 EMLINK, EDQUOT, EROFS,  ETXTBSY,   EACCES,  EPERM,  EBADMSG};
     for (size_t i = 0; i < sizeof errors / sizeof *errors; i++)
         if (errors[i] == error)
             return true;
@@ -69,7 +70,8 @@ static bool check(struct executor *x, const char *verb, struct mirror_entry *e, 
     pthread_mutex_lock(&p->lock);
     if (!x->all->is_stopped)
         p->on_error(p->context, verb, e, -rc);
-    x->all->rc = x->all->rc && x->all->rc != -EMLINK ? x->all->rc : rc;
+    if (x->all->rc == 0 || x->all->rc == -EMLINK || (x->all->rc == -EBADMSG && rc != -EMLINK))
+        x->all->rc = rc;
     if (!concerns_one_file(-rc) && !has_lost_chunk)
         x->all->is_stopped = true;
     pthread_mutex_unlock(&p->lock);
@@ -132,13 +134,51 @@ static void run_in_order(struct executor *x, phase_step *step)
     }
 }
 
+/* ---- checking the source ---- */
+
+/* Returns the part of the source's @f that will take the place of other data, or of none. */
+static struct mirror_range range_to_restore(const struct mirror_file *f)
+{
+    bool is_whole = !f->partner;
+    for (const struct mirror_entry *e = f->names; e; e = e->next_name)
+        is_whole |= e->occupant && e->occupant != e->partner;
+    if (is_whole)
+        return (struct mirror_range){.end = f->size};
+    return f->has_other_data ? mirror_ranges_span(&f->ranges) : (struct mirror_range){};
+}
+
+static void check_data(struct executor *x, struct mirror_entry *e)
+{
+    int rc = 0;
+    if (e->file->data == MIRROR_UNCHECKED)
+        rc = mirror_check_file(&x->worker.source, e, range_to_restore(e->file));
+    check(x, "restore", e, e->file->data == MIRROR_LOST ? -EBADMSG : rc);
+}
+
+static void check_all_data(struct executor *x)
+{
+    if (!x->worker.plan->checks_data)
+        return;
+    run_in_parallel(x, &x->worker.plan->source, check_data);
+    run_in_order(x, check_data);
+}
+
 /* ---- removing ---- */
+
+/* A directory stays as it is if the file that would replace it is lost. */
+static bool is_below_lost(const struct mirror_entry *old)
+{
+    while ((old = old->parent))
+        if (old->successor && old->successor->file->data == MIRROR_LOST && !old->partner)
+            return true;
+    return false;
+}
 
 static void remove_one(struct executor *x, struct mirror_entry *old)
 {
     if (old->is_gone)
         return;
-    if (old->partner || old->has_failed || old->file->must_stay ||
+    if (old->partner || old->has_failed || old->file->must_stay || is_below_lost(old) ||
         !check(x, "remove", old, mirror_step_remove(&x->worker, old)))
         old->parent->has_failed = true;
 }
@@ -282,7 +322,8 @@ static void move_directories(struct executor *x)
         struct mirror_entry *e = x->worker.plan->source.entries[i];
         if (mirror_entry_is_dir(e) && !e->has_failed)
             move(x, e);
-        e->parent->is_incomplete |= e->has_failed || e->is_incomplete;
+        e->parent->is_incomplete |=
+            (e->has_failed && e->file->data != MIRROR_LOST) || e->is_incomplete;
     }
 }
 
@@ -300,6 +341,9 @@ static void finish_directories(struct executor *x)
 
 static void run_phases(struct executor *x)
 {
+    check_all_data(x);
+    if (x->worker.plan->checks_data && x->worker.plan->on_progress)
+        x->worker.plan->on_progress(x->worker.plan->context); /* the check can take long */
     remove_added(x);
     run_in_order(x, prepare_directory);
     run_in_order(x, secure_moved);
@@ -348,5 +392,16 @@ int mirror_execute(struct mirror_plan *p)
     pthread_mutex_destroy(&p->lock);
     if (p->fits_quotas)
         (void)setfsgid(gid);
+    return all.rc;
+}
+
+int mirror_check_data(struct mirror_plan *p)
+{
+    struct execution all = {};
+    struct executor x = {.all = &all, .worker = mirror_worker_of(p)};
+    pthread_mutex_init(&p->lock, nullptr);
+    check_all_data(&x);
+    mirror_worker_close(&x.worker);
+    pthread_mutex_destroy(&p->lock);
     return all.rc;
 }

@@ -12,8 +12,11 @@
 #include "fs/mirror/plan.h"
 
 /* Reports each error, syncs the target, and returns 0 or the first -errno. -EMLINK means that
- * everything is restored except for hard links between quotas. */
+ * everything is restored except for hard links between quotas. -EBADMSG means the same, but also
+ * for files with lost data, whose paths stay as they are. That needs `checks_data`. */
 int mirror_execute(struct mirror_plan *p);
+/* Reports the files that mirror_execute() would omit for their lost data, and changes nothing. */
+int mirror_check_data(struct mirror_plan *p);
 /* Returns true if this thread can act as FS_GID_RESTORE, which `fits_quotas` relies on. */
 bool mirror_may_exceed_quotas(void);
 

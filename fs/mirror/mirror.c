@@ -25,12 +25,20 @@ static void describe_first(void *context, const char *verb, const struct mirror_
     free(path);
 }
 
-int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE])
+static void describe_unless_lost(void *context, const char *verb, const struct mirror_entry *e,
+                                 int error)
+{
+    if (error != EBADMSG)
+        describe_first(context, verb, e, error);
+}
+
+static int mirror(int source, int target, bool omits_lost, char message[MIRROR_MESSAGE_SIZE])
 {
     struct mirror_plan p = {.source.root = source,
                             .target.root = target,
+                            .checks_data = omits_lost,
                             .context = message,
-                            .on_error = describe_first};
+                            .on_error = omits_lost ? describe_unless_lost : describe_first};
     message[0] = '\0';
     int rc = mirror_plan_scan(&p);
     if (rc == 0)
@@ -38,7 +46,12 @@ int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE])
     if (rc == 0)
         rc = mirror_execute(&p);
     mirror_plan_deinit(&p);
-    return rc;
+    return rc == -EBADMSG && omits_lost ? 0 : rc;
+}
+
+int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE])
+{
+    return mirror(source, target, false, message);
 }
 
 /* Builds a plan in which *@e, the source's entry @name, is missing from the target. */
@@ -54,15 +67,15 @@ static int plan_copy(struct mirror_plan *p, const char *name, struct mirror_entr
     return *e ? 0 : -ENOMEM;
 }
 
-static int fill_directory(struct mirror_worker *w, const struct mirror_entry *e,
+static int fill_directory(struct mirror_worker *w, const struct mirror_entry *e, bool omits_lost,
                           char message[MIRROR_MESSAGE_SIZE])
 {
     int source = mirror_cursor_enter(&w->source, e);
     int target = source < 0 ? source : mirror_cursor_enter(&w->target, e->partner);
-    return target < 0 ? target : mirror_directory(source, target, message);
+    return target < 0 ? target : mirror(source, target, omits_lost, message);
 }
 
-int mirror_copy(int from, const char *name, int to, const char *new_name,
+int mirror_copy(int from, const char *name, int to, const char *new_name, bool omits_lost,
                 char message[MIRROR_MESSAGE_SIZE])
 {
     struct mirror_plan p = {.source.root = from,
@@ -76,7 +89,7 @@ int mirror_copy(int from, const char *name, int to, const char *new_name,
     if (rc == 0)
         rc = mirror_step_create_copy(&w, e, new_name);
     if (rc == 0 && mirror_entry_is_dir(e))
-        rc = fill_directory(&w, e, message);
+        rc = fill_directory(&w, e, omits_lost, message);
     if (rc < 0)
         describe_first(message, "copy", e, -rc);
     mirror_worker_close(&w);

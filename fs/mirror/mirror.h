@@ -22,8 +22,9 @@ enum { MIRROR_MESSAGE_SIZE = 1024 };
  * described. */
 int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE]);
 /* Copies the file or tree @name in the directory @from to @new_name in the directory @to, which no
- * other user may change. Returns as above, and may leave a partial copy. The caller syncs. */
-int mirror_copy(int from, const char *name, int to, const char *new_name,
+ * other user may change. Returns as above, and may leave a partial copy. The caller syncs.
+ * With @omits_lost, the copy of a tree silently lacks the files of fs/mirror/lost_files.h. */
+int mirror_copy(int from, const char *name, int to, const char *new_name, bool omits_lost,
                 char message[MIRROR_MESSAGE_SIZE]);
 /* Removes the temporary files that an interrupted restore of the entry @name has left in @dir.
  * Returns 0 or -errno. */

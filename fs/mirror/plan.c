@@ -18,6 +18,8 @@ const char *mirror_strerror(int error)
         return "a mount point is in the way";
     if (error == EMLINK)
         return "its other name is in another quota, so it becomes a separate copy";
+    if (error == EBADMSG)
+        return "no reachable host has a good copy of some of its data";
     return strerror(error);
 }
 

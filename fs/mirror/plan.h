@@ -24,6 +24,7 @@ struct mirror_plan {
     bool is_listing;
     bool skips_root;    /* the attributes of the root directory are not copied */
     bool fits_quotas;   /* the caller has checked the result, so the steps may exceed quotas */
+    bool checks_data;   /* the source is on paxfs; see fs/mirror/lost_files.h */
     bool is_sequential; /* in each pass, files are restored one at a time, in the source's order */
 
     /* During the execution, guards `done`, the callbacks and additions to `target`. */
@@ -31,7 +32,7 @@ struct mirror_plan {
     void *context;
     /* Reports that @verb failed for @e with the positive errno @error. */
     void (*on_error)(void *context, const char *verb, const struct mirror_entry *e, int error);
-    /* Optional. Called whenever `done` has grown. */
+    /* Optional. Called whenever `done` has grown, and after the check of the data. */
     void (*on_progress)(void *context);
     struct mirror_work {
         uint64_t changes, bytes;

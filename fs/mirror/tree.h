@@ -33,7 +33,8 @@ struct mirror_file {
     struct mirror_file *partner; /* the file in the other tree; NULL: create or remove this one */
     struct mirror_entry *spare;  /* target: where the search for a name to move continues */
     struct mirror_ranges ranges; /* source: where the partner's data differs */
-    bool has_other_data, has_other_attributes; /* source: than the partner */
+    bool has_other_data, has_other_attributes;                    /* source: than the partner */
+    enum { MIRROR_UNCHECKED, MIRROR_READABLE, MIRROR_LOST } data; /* source */
     bool must_stay; /* target: it could not be restored under the name that it has in the source */
     UT_hash_handle hh;
 };

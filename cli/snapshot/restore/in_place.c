@@ -13,6 +13,7 @@
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/differences.h"
 #include "cli/snapshot/restore/listing.h"
+#include "cli/snapshot/restore/lost_data.h"
 #include "cli/snapshot/restore/overwrite.h"
 #include "fs/mirror/mirror.h"
 
@@ -97,6 +98,8 @@ static int plan(struct overwrite *run)
 {
     struct in_place *r = (struct in_place *)run;
     int rc = try_plan(r);
+    if (rc == 0 && !r->is_complete)
+        rc = lost_data_check_unlisted(r->state_dir, &run->plan, r->only);
     if (rc == -EXDEV) {
         r->is_complete = true;
         rc = try_plan(r);
@@ -171,6 +174,9 @@ static int restore(struct in_place *r)
         complain("%s is restored except for these hard links; to restore them, remove the quota "
                  "and run the command again",
                  path);
+    else if (result == OVERWRITE_WITHOUT_LOST)
+        complain("%s " LOST_DATA_OMITTED "%s%s", path,
+                 r->undo[0] ? "; the previous state is in snapshot " : "", r->undo);
     else if (result == OVERWRITE_INCOMPLETE)
         complain("%s is not completely restored; run the command again to complete it%s%s", path,
                  r->undo[0] ? "; the previous state is in snapshot " : "", r->undo);

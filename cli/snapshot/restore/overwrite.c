@@ -43,7 +43,7 @@ static const char *remedy_for(int error, char out[ADVICE_SIZE])
 static void on_error(void *overwrite, const char *verb, const struct mirror_entry *e, int error)
 {
     struct overwrite *o = overwrite;
-    if (o->error_count++ >= ERRORS_SHOWN_MAX)
+    if (error != EBADMSG && o->error_count++ >= ERRORS_SHOWN_MAX)
         return;
     char *path = mirror_entry_path(e, o->top);
     const char *cause = o->is_volume && error == EMLINK
@@ -69,7 +69,7 @@ static void on_progress(void *overwrite)
     struct overwrite *o = overwrite;
     if (jobs_confirm(&o->job) < 0)
         _Exit(EXIT_FAILED);
-    if (progress_is_shown())
+    if (progress_is_shown() && o->plan.done.changes + o->plan.done.bytes > 0)
         show_progress(&o->plan);
 }
 
@@ -88,6 +88,7 @@ void overwrite_reset_plan(struct overwrite *o)
     o->plan = (struct mirror_plan){.source.root = o->source,
                                    .target.root = o->target,
                                    .fits_quotas = true,
+                                   .checks_data = true,
                                    .is_sequential = is_sequential,
                                    .context = o,
                                    .on_error = on_error,
@@ -109,6 +110,8 @@ enum overwrite_result overwrite_execute(struct overwrite *o)
     progress_erase();
     if (o->error == 0)
         return OVERWRITE_COMPLETE;
+    if (o->error == EBADMSG)
+        return OVERWRITE_WITHOUT_LOST;
     return o->error == EMLINK ? OVERWRITE_WITHOUT_LINKS : OVERWRITE_INCOMPLETE;
 }
 
@@ -210,6 +213,8 @@ enum overwrite_result overwrite_run(struct overwrite *o)
 int overwrite_predict(struct overwrite *o)
 {
     int rc = plan_and_check(o, true) < 0 ? -1 : forecast_check_changes(o->state_dir, &o->plan);
+    if (rc == 0 && mirror_check_data(&o->plan) < 0)
+        rc = -1;
     print_hidden_errors(o);
     return rc;
 }

@@ -17,6 +17,7 @@
 enum overwrite_result {
     OVERWRITE_COMPLETE,
     OVERWRITE_WITHOUT_LINKS, /* complete, except for hard links between quotas */
+    OVERWRITE_WITHOUT_LOST,  /* complete, except for files with lost data, and such links */
     OVERWRITE_REFUSED,       /* no file has changed */
     OVERWRITE_INCOMPLETE,
 };

@@ -24,6 +24,7 @@
 #include "cli/snapshot/restore/in_place.h"
 #include "cli/snapshot/restore/left_behind.h"
 #include "cli/snapshot/restore/locks_in_use.h"
+#include "cli/snapshot/restore/lost_data.h"
 #include "cli/snapshot/place.h"
 #include "cli/snapshot/restore/quotas.h"
 #include "cli/snapshot/restore/staging.h"
@@ -41,6 +42,7 @@ struct restore {
     bool may_replace, ignores_locks;
     char state_dir[PATH_MAX];
     bool has_copied_quota;
+    struct mirror_lost_files lost;
     char kept[NAME_MAX + 1]; /* the new name of the previous target; "": there was none */
 };
 
@@ -176,9 +178,11 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
         suggest_room(r, "the quota or the filesystem is full, so nothing was restored");
     if (rc < 0)
         return -1;
-    rc = staging_copy(&staging, from, name);
+    rc = staging_copy(&staging, from, name, r->lost.count > 0);
     if (rc < 0 && rc != -EINTR)
         suggest_room(r, "the quota or the filesystem may be full");
+    if (rc == 0)
+        rc = lost_data_keep_current(&r->lost, &staging, r->may_replace ? &r->target : nullptr);
     if (rc == 0 && sees_quotas)
         rc = jobs_begin_restore(&job, r->state_dir, r->target.path + r->target.mount_size);
     if (rc == 0 && r->may_replace && !r->ignores_locks)
@@ -208,6 +212,8 @@ static int restore(struct restore *r)
         rc = quotas_prevent_copy(r->state_dir, to, from, name);
     if (rc > 0)
         suggest_room(r, "quota exceeded: a separate copy does not fit, so nothing was restored");
+    if (rc == 0)
+        rc = lost_data_find(&r->lost, from, name, r->source.path);
     if (rc == 0)
         rc = copy_and_install(r, from, name, to, sees_quotas);
     if (from >= 0)
@@ -302,9 +308,13 @@ int snapshot_restore(int argc, char **argv)
     int rc = is_in_place ? in_place_restore(r.snapshot, &r.target, &o) : restore(&r);
     if (rc == 0 && !is_in_place)
         rc = print_result(&r, o.as_json);
+    const bool is_partial = rc == 0 && r.lost.count > 0;
+    if (is_partial)
+        complain("%s " LOST_DATA_OMITTED, r.target.path);
+    mirror_lost_files_deinit(&r.lost);
     if (rc < 0 && is_missing)
         versions_suggest(&r.source);
     if (pin >= 0)
         close(pin);
-    return rc < 0 || is_refused ? EXIT_FAILED : EXIT_FINE;
+    return rc < 0 || is_refused || is_partial ? EXIT_FAILED : EXIT_FINE;
 }

@@ -87,14 +87,14 @@ static int run(const char *const argv[], int cwd, int kept, bool is_copy)
 }
 
 /* cp reads and writes sparse files, so their copies would not share the snapshot's data. */
-static int copy_shared(const struct staging *s, int from, const char *name)
+static int copy_shared(const struct staging *s, int from, const char *name, bool has_lost)
 {
     char message[MIRROR_MESSAGE_SIZE];
     pid_t child = fork();
     if (child != 0)
         return await(child, true);
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (mirror_copy(from, name, s->fd, s->name, message) == 0)
+    if (mirror_copy(from, name, s->fd, s->name, has_lost, message) == 0)
         _exit(0);
     escape_undo(message); /* complain() escapes it again */
     complain("%s", message);
@@ -145,7 +145,7 @@ int staging_sync(const struct staging *s)
 
 /* cp handles the attributes that a user or another filesystem cannot keep. With --archive alone, it
  * ignores a failure to copy extended attributes. */
-int staging_copy(struct staging *s, int from, const char *name)
+int staging_copy(struct staging *s, int from, const char *name, bool has_lost)
 {
     char to[80];
     snprintf(to, sizeof to, "/proc/self/fd/%d/%s", s->fd, s->name);
@@ -153,9 +153,9 @@ int staging_copy(struct staging *s, int from, const char *name)
         "cp", "--archive", "--preserve=xattr", "--no-target-directory", "--", name, to, NULL};
     struct stat source, target;
     bool is_exact = geteuid() == 0 && fstat(from, &source) == 0 && fstat(s->fd, &target) == 0 &&
-                    source.st_dev == target.st_dev;
+                    (source.st_dev == target.st_dev || has_lost);
     progress_update("restoring", 0, 0); /* before the fork, so that the child's errors erase it */
-    int rc = is_exact ? copy_shared(s, from, name) : run(cp, from, s->fd, true);
+    int rc = is_exact ? copy_shared(s, from, name, has_lost) : run(cp, from, s->fd, true);
     if (rc == 0 && staging_sync(s) < 0)
         rc = -errno;
     progress_erase();

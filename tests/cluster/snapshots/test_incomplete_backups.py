@@ -8,7 +8,7 @@ from harness import PAXFS, check, run, test, wait_until
 from job_reports import await_problems
 from snapshots import snapshot
 from trees import read, write
-from volumes import data, volume
+from volumes import data, refused, volume
 
 CHUNK = 32 << 10
 BAD = CHUNK + 1000 # the offset that is corrupted
@@ -326,10 +326,11 @@ def a_snapshot_replaces_files_with_lost_chunks(c):
 
     run(PAXFS, "snapshot", "restore", "one", c.mnt(1, "dir"), "--in-place")
     check(all(read(c.mnt(1, name)) == contents for name, contents in old.items()), "the files were not restored")
-    run(PAXFS, "snapshot", "restore", "two", c.mnt(1, "dir"), "--to", c.mnt(1, "copy"))
-    run(PAXFS, "snapshot", "restore", "two", c.mnt(1, "dir"), "--in-place")
+    run(PAXFS, "snapshot", "restore", "two", c.mnt(1, "dir"), "--to", c.mnt(1, "copy"), expect=1)
+    run(PAXFS, "snapshot", "restore", "two", c.mnt(1, "dir"), "--in-place", expect=1)
+    check(os.listdir(c.mnt(1, "copy")) == ["sound"], "a file with a lost chunk was copied")
+    check(all(read(c.mnt(1, name)) == old[name] for name in ("dir/corrupt", "dir/patched")), "a readable file was replaced")
     for top in "copy", "dir":
-        check(is_eio(c.mnt(1, top, "corrupt")) and is_eio(c.mnt(1, top, "patched")), "a lost chunk can be read")
         check(read(c.mnt(1, top, "sound")) == new["dir/sound"], "the sound file was not restored")
 
 
@@ -378,5 +379,5 @@ def a_volume_with_a_lost_chunk_is_snapshotted_and_restored(c):
     corrupt(c, [1], new)
     undo = volume(c, 1, "restore", "db@good")["undo_snapshot"]
     check(read(path) == old and not os.path.exists(other), "the volume was not restored")
-    volume(c, 1, "restore", "db", undo, "--no-undo")
-    check(is_eio(path) and read(other) == b"other", "the restore was not undone")
+    refused(c, 1, path, "restore", "db", undo, "--no-undo")
+    check(read(path) == old and read(other) == b"other", "not exactly the readable file was restored")
