@@ -8,9 +8,19 @@
 
 #include "base/escape.h"
 #include "base/text/complain.h"
-#include "cli/common/asking.h"
 #include "fs/mirror/attributes.h"
 #include "fs/mirror/mirror.h"
+#include "mount-helper/daemon.h"
+
+bool lost_data_is_suspected(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return true;
+    const bool has_found = admin_get_u64(admin_get(&status.result, "integrity"), "damaged", 0) > 0;
+    admin_response_deinit(&status);
+    return has_found;
+}
 
 /* ---- a restore that builds a copy ---- */
 
@@ -130,22 +140,10 @@ static bool replaces_by_directory(const struct mirror_plan *p)
     return false;
 }
 
-/* Returns 1 if this host has found corrupt data, 0 if not, or -1. */
-static int knows_damage(const char *state_dir)
-{
-    struct admin_response status;
-    if (asking_call(state_dir, "status", nullptr, &status) < 0)
-        return -1;
-    const bool knows = admin_get_u64(admin_get(&status.result, "integrity"), "damaged", 0) > 0;
-    admin_response_deinit(&status);
-    return knows;
-}
-
 int lost_data_check_unlisted(const char *state_dir, const struct mirror_plan *p, const char *only)
 {
-    const int must_read = replaces_by_directory(p) ? 1 : knows_damage(state_dir);
-    if (must_read <= 0)
-        return must_read;
+    if (!p->checks_data || !(replaces_by_directory(p) || lost_data_is_suspected(state_dir)))
+        return 0;
     struct mirror_lost_files lost = {};
     const int rc = mirror_lost_files_find(&lost, p->source.root, only[0] ? only : ".");
     const bool may_have_lost = rc < 0 || lost.count > 0;

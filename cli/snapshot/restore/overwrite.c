@@ -12,6 +12,7 @@
 #include "cli/common/progress.h"
 #include "cli/snapshot/restore/forecast.h"
 #include "cli/snapshot/restore/locks_in_use.h"
+#include "cli/snapshot/restore/lost_data.h"
 #include "cli/snapshot/restore/quotas.h"
 #include "cli/snapshot/restore/rights_forecast.h"
 #include "cli/snapshot/restore/space_forecast.h"
@@ -84,11 +85,12 @@ static void print_hidden_errors(const struct overwrite *o)
 void overwrite_reset_plan(struct overwrite *o)
 {
     bool is_sequential = o->plan.is_sequential;
+    bool checks_data = o->skips_undo || lost_data_is_suspected(o->state_dir);
     mirror_plan_deinit(&o->plan);
     o->plan = (struct mirror_plan){.source.root = o->source,
                                    .target.root = o->target,
                                    .fits_quotas = true,
-                                   .checks_data = true,
+                                   .checks_data = checks_data,
                                    .is_sequential = is_sequential,
                                    .context = o,
                                    .on_error = on_error,

@@ -203,8 +203,8 @@ static int restore(struct restore *r)
     int from = place_open_parent(&r->source, r->snapshot);
     int to = from < 0 ? -1 : place_open_parent(&r->target, NULL);
     int rc = to < 0 ? -1 : check_ends(r, from, name, to);
-    if (rc == 0 && r->may_replace)
-        rc = place_state_dir(&r->target, r->state_dir);
+    if (rc == 0)
+        rc = place_state_dir(&r->source, r->state_dir);
     bool sees_quotas = rc == 0 && r->may_replace && quotas_are_accessible(r->state_dir);
     if (sees_quotas)
         rc = quotas_check_owner(r->state_dir, &r->target);
@@ -212,7 +212,7 @@ static int restore(struct restore *r)
         rc = quotas_prevent_copy(r->state_dir, to, from, name);
     if (rc > 0)
         suggest_room(r, "quota exceeded: a separate copy does not fit, so nothing was restored");
-    if (rc == 0)
+    if (rc == 0 && lost_data_is_suspected(r->state_dir))
         rc = lost_data_find(&r->lost, from, name, r->source.path);
     if (rc == 0)
         rc = copy_and_install(r, from, name, to, sees_quotas);

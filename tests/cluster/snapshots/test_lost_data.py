@@ -8,6 +8,7 @@ from corruption import codes
 from harness import PAXFS, check, run, test, wait_until
 from light_member import CHUNK
 from lost_chunks import corrupt, damaged_files, read_chunks, write_at
+from reports import metric
 from snapshots import snapshot
 from trees import USER, read, write
 from volumes import data, refused, volume
@@ -104,6 +105,19 @@ def lost_file_data_is_never_reported_in_the_words_for_corrupt_metadata(c):
 
 # ---- restores ----
 
+@test(nodes=1)
+def a_restore_reads_no_data_of_a_sound_store_if_it_keeps_the_previous_version(c):
+    top = c.mnt(1, "dir")
+    create(top + "/file")
+    snapshot(c, 1, "create", "one")
+    for options in (), ("--in-place",):
+        os.unlink(top + "/file")
+        before = metric(c, 1, "read_bytes_total")
+        run(PAXFS, "snapshot", "restore", "one", top, *options)
+        check(os.path.getsize(top + "/file") == SIZE, "the file was not restored")
+        check(metric(c, 1, "read_bytes_total") - before < SIZE, "%s has read the data" % (options,))
+
+
 def restore_keeps_readable_files(c, *options):
     top = c.mnt(1, "dir")
     names = "sub/rewritten", "patched", "deleted", "now_directory", "sound"
@@ -120,6 +134,8 @@ def restore_keeps_readable_files(c, *options):
             "now_directory/file": create(top + "/now_directory/file")[0]}
     read(c.mnt(1, ".paxfs/snapshots/one/dir/patched"))
     lose(c, *(old[name] for name in names[:-1]))
+    if "--no-undo" not in options: # otherwise the restore itself must find the loss
+        notice(c.mnt(1, ".paxfs/snapshots/one/dir/deleted"))
 
     lost = [os.path.join(top, name) for name in (*names[:-1], "link")]
     restore("one", top, *options, lost=lost)
