@@ -1,7 +1,7 @@
 """A host's session keeps the deleted files that its programs have open."""
-import contextlib, os, signal, time
+import contextlib, errno, os, signal, time
 
-import outages
+import outages, releases
 from file_changes import write
 from harness import check, test, wait_until
 from services import Services
@@ -9,6 +9,29 @@ from services import Services
 
 def await_expiry(c, k):
     wait_until(lambda: outages.expiries(c, k), outages.EXPIRY_S, "the session of n%d expires" % k)
+
+
+@test(up=False)
+def an_expired_session_loses_only_the_open_files_without_a_name(c):
+    releases.stay_at_finished_level()
+    outages.prepare(c.with_arbiter(), write_behind=False)
+    other, k = c.data_hosts()
+    with Services() as services:
+        reader, fds = services.new().process(), {}
+        for name in "kept", "renamed", "deleted", "replaced":
+            write(c.mnt(other, name), name.encode())
+            fds[name] = reader.call(os.open, c.mnt(k, name), os.O_RDWR)
+        os.unlink(c.mnt(other, "deleted"))
+        check(reader.call(os.pread, fds["deleted"], 9, 0) == b"deleted", "a live session has lost a file")
+        with outages.cut(c, k):
+            await_expiry(c, k)
+            os.rename(c.mnt(other, "renamed"), c.mnt(other, "replaced"))
+            wait_until(lambda: c.status(other)["space"]["orphans"] == 0, 10, "the files are freed")
+            reader.begin(os.pread, fds["deleted"], 9, 0)
+        check(reader.errno() == errno.ESTALE, "the waiting read has not failed with ESTALE")
+        check(reader.errno(os.pread, fds["replaced"], 9, 0) == errno.ESTALE, "a later read has not failed with ESTALE")
+        for name in "kept", "renamed":
+            check(reader.call(os.pread, fds[name], 9, 0) == name.encode(), "the %s file has changed" % name)
 
 
 @test(up=False, unfinished=True)

@@ -1,7 +1,7 @@
 """Hosts join, leave and replace each other while the mounts are used; laggards get snapshots."""
 import fcntl, json, os, re, signal, socket, subprocess, time
 
-import harness
+import harness, releases
 from files import MIB
 from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_end, wait_until
 from joining import check_filled, fill, join
@@ -297,6 +297,35 @@ def the_leadership_is_handed_over_without_a_stall(c):
     stall = load.longest_stall()
     note("longest stall %.3f s" % stall)
     check(stall < 0.5, "a hand-over took %.2f s" % stall)
+
+
+@test(up=False, limit=90, alone=False)
+def what_a_dead_host_held_is_released_after_its_session_expires(c):
+    releases.stay_at_finished_level()
+    victim = c.up().follower()
+    by = next(k for k in c.running() if k != victim)
+    holder = subprocess.Popen(["sleep", "1000"], stdin=open(c.mnt(victim, "held"), "w+"))
+    try:
+        with open(c.mnt(victim, "held"), "wb") as f:
+            f.write(b"x" * MIB)
+        os.unlink(c.mnt(by, "held"))
+        wait_until(lambda: c.status(by)["space"]["orphans"] == 1, 5, "the orphan")
+        began = now()
+        c.kill(victim)
+        wait_until(lambda: c.status(by)["space"]["held_by"] == "n%d" % victim, 5, "it is named")
+        said = run(PAXFS, "status", "--state", c.state(by), expect=1).output
+        check("1.0 MiB of deleted files will be freed within 10 s, unless n%d" % victim in said, said)
+        wait_until(lambda: c.status(by)["space"]["orphans"] == 0, 30, "the orphan is released")
+        took = now() - began
+        note("released after %.1f s" % took)
+        check(took > 8, "released after %.1f s: the session cannot have expired" % took)
+        check(took < 30, "released only after %.1f s" % took)
+    finally:
+        holder.kill()
+        holder.wait()
+    c.start(victim)
+    with open(c.mnt(victim, "again"), "w") as f: # with a new epoch
+        f.write("here")
 
 
 @test(limit=90, alone=False, unfinished=True)

@@ -214,6 +214,43 @@ def closes_take_no_slot_unless_a_host_wants_them_and_never_wait(c):
     wait_until(lambda: not has_reports(), 30, "closes are no longer logged")
 
 
+@test(up=False)
+def a_crashed_host_closes_its_files_when_its_session_ends(c):
+    releases.stay_at_finished_level()
+    here, there = watched_dir(up(c), "inbox")
+    with Watch(here) as watch:
+        for name, end_session in (("rebooted", lambda: c.start(2)),
+                                  ("expired", lambda: outages.paxfs(c, 1, "config", "set", "lock-timeout", 3))):
+            file = begin(there + "/" + name)
+            settle(c)
+            c.kill(2)
+            errno_of(file.close)
+            check_unfinished(c, watch, name, writer=3)
+            end_session()
+            check_finished(c, watch, name, writer=3)
+    c.start(2)
+
+
+@test(up=False)
+def a_writer_that_returns_after_its_session_has_ended_closes_again_or_gets_an_error(c):
+    releases.stay_at_finished_level()
+    here, there = watched_dir(up(c), "inbox")
+    with Watch(here) as watch, begin(there + "/kept") as kept, begin(there + "/taken") as taken:
+        settle(c)
+        with outages.cut(c, 2):
+            outages.paxfs(c, 1, "config", "set", "lock-timeout", 3)
+            check_finished(c, watch, "kept", "taken", writer=3)
+            outages.paxfs(c, 1, "config", "set", "lock-timeout", 600)
+            os.unlink(here + "/taken")
+            settle(c, 3)
+        kept.write(b"rest")
+        check_unfinished(c, watch, "kept")
+        kept.close()
+        check_finished(c, watch, "kept")
+        check(read(here + "/kept") == b"halfrest", "the data is incomplete")
+        wait_until(lambda: errno_of(taken.write, b"rest") == errno.ESTALE, 20, "the consumed file is stale")
+
+
 def expire(c, k):
     before = outages.expiries(c, k)
     outages.paxfs(c, 1, "config", "set", "lock-timeout", outages.LOCK_TIMEOUT_S)

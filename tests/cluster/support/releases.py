@@ -84,6 +84,11 @@ def next_programs(c: harness.Cluster) -> Programs:
     return Programs(c, os.path.join(os.path.dirname(harness.TOOLS), "next"), PAXFS_UNFINISHED="1")
 
 
+def stay_at_finished_level() -> None:
+    """The programs that this test starts from now on lack LEVEL_BEGUN, whatever the environment of the run."""
+    os.environ.pop("PAXFS_UNFINISHED", None)
+
+
 def check_no_quarantine(c: harness.Cluster) -> None:
     for k in c.numbers():
         check("event=quarantined" not in c.log(k), "n%d was in quarantine" % k)
