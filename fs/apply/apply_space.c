@@ -89,12 +89,15 @@ int apply_reclaim(struct apply *a)
     struct holder_table t;
     const uint64_t target = a->c->size, with_margin = target - MIN(target, a->c->offset);
     int rc = holder_table_get(s, &t);
-    if (rc || s->meta.space <= target || !is_reachable(s, &t, target) || awaits_review(s, &t))
+    if (rc || s->meta.space <= target || awaits_review(s, &t))
         return rc;
     bool is_freeing = false;
     while (rc == 0 && s->meta.space > with_margin && s->deletions_left > 0) {
         rc = note_freeing(s, &is_freeing);
-        if (rc || is_freeing)
+        if (rc == 0)
+            rc = holder_table_get(s, &t);
+        /* A file that was freed may have shared its data with one that stays. */
+        if (rc || is_freeing || !is_reachable(s, &t, target))
             break;
         rc = orphan_reclaim(s);
         a->outcome->offset += rc == 0;

@@ -10,8 +10,9 @@
  *    then submits FS_RECLAIM (node/space/pending_space.h).
  * 3. The host repeats the change until it succeeds, or is refused without such a usage.
  *
- * A change that can never fit therefore destroys nothing. The functions return as those of
- * fs/apply/apply.h. */
+ * A change that can never fit therefore destroys nothing, with one exception. Whether shared data
+ * becomes free is known only once its files are freed, so reclaiming continues up to the last of
+ * them. The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_SPACE_H
 #define FS_APPLY_APPLY_SPACE_H
 

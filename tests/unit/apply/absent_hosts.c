@@ -376,6 +376,22 @@ Test(absent_hosts, shared_data_is_not_free_but_is_reclaimed_with_its_last_file)
     cr_expect_eq(reclaim(usage().space - CHUNK_SIZE), 2);
 }
 
+Test(absent_hosts, reclaiming_stops_when_shared_data_proves_to_have_a_live_file)
+{
+    const uint64_t source = file_of("source", 2), copy = file_of("copy", 0);
+    made(store_fixture_apply(
+        &f, &(struct fs_command){
+                .op = FS_COPY, .ino = copy, .from_ino = source, .size = 2 * CHUNK_SIZE}));
+    const uint64_t small = waiting_file(0);
+    delete_file("copy", copy);
+    const uint64_t target = usage().space - CHUNK_SIZE;
+    for (int i = 0; i < 2; i++) {
+        reclaim(target);
+        reap();
+    }
+    cr_expect(exists(small));
+}
+
 Test(absent_hosts, truncated_data_is_not_counted_after_it_is_reaped)
 {
     uint64_t ino = file_of("file", 20);
