@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/read/room_query.h"
 #include "node/host/roster.h"
 
 #define LET_GO_NS NS_PER_S /* time for all hosts to release a deleted file */
@@ -119,12 +120,12 @@ void pending_space_tick(void *pending_space)
     struct store_reader *reader;
     advance(v);
     log_reclaimed(v);
-    /* Before the read transaction, which then includes all space that has been freed. */
-    bool is_freeing = store_thread_has_garbage(h->store_thread);
     if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
         return;
     bool expects_release = awaits_release(v, reader);
-    bool is_to_come = is_freeing || expects_release || pending_space_is_held(h, reader);
+    /* In one transaction, because an expiry turns the files that a host holds into garbage. */
+    bool is_to_come =
+        store_is_freeing(reader) || expects_release || pending_space_is_held(h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     if (rc)

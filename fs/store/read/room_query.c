@@ -34,6 +34,12 @@ int store_room(struct store_reader *r, struct store_room *room)
     return 0;
 }
 
+bool store_is_freeing(struct store_reader *r)
+{
+    struct meta meta;
+    return store_meta_read(r->s, r->txn, &meta) == 0 && meta.garbage > 0;
+}
+
 static int add_freed(struct store_reader *r, const struct record *chunk,
                      struct store_file_room *room)
 {

@@ -12,6 +12,8 @@ struct store_room {
     uint64_t snapshot_count, deleting_count;
 };
 int store_room(struct store_reader *r, struct store_room *room);
+/* Whether FS_REAP has work left, which may free space. False after an error. */
+bool store_is_freeing(struct store_reader *r);
 
 struct store_file_room {
     uint64_t quota; /* the directory of the innermost quota that counts the file; 0: none */
