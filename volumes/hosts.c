@@ -35,7 +35,7 @@ static struct waiver_name waiver_of(const char *host)
     return name;
 }
 
-int hosts_waive(struct volume_job *j, int users_dir, const char *host)
+static int waive(struct volume_job *j, int users_dir, const char *host)
 {
     if (directory_write(users_dir, waiver_of(host).text, WAIVER_TEXT) == 0)
         return 0;
@@ -63,7 +63,7 @@ int hosts_init(struct volume_job *j, const struct volume_entry *e)
         const char *host = j->data_hosts.names[i];
         rc = add_host(j, hosts, host);
         if (rc == 0 && strcmp(host, j->host.name) != 0)
-            rc = hosts_waive(j, users, host);
+            rc = waive(j, users, host);
     }
     directory_close(hosts);
     directory_close(users);
@@ -85,6 +85,18 @@ int hosts_record(struct volume_job *j, const struct volume_entry *e, int users_d
     if (rc < 0 || unlinkat(users_dir, waiver_of(j->host.name).text, 0) == 0 || directory_is_gone())
         return rc;
     return job_fail_errno(j, "record its hosts");
+}
+
+/* A full filesystem has no room for a waiver, but the host can still leave `hosts`. */
+int hosts_release(struct volume_job *j, const struct volume_entry *e, int users_dir,
+                  const char *host)
+{
+    if (waive(j, users_dir, host) == 0)
+        return 0;
+    int hosts = j->error.code == VOLUME_NO_SPACE ? directory_open(e->dir, HOSTS_DIR) : -1;
+    int rc = hosts < 0 ? -1 : unlinkat(hosts, host, 0);
+    directory_close(hosts);
+    return rc;
 }
 
 /* Returns 1 if @dir has the entry @name, and otherwise 0 or -1. */
@@ -122,6 +134,19 @@ static bool has_others(const struct volume_job *j, const struct volume_hosts *ho
     return hosts->count > (volume_hosts_contain(hosts, j->host.name) ? 1U : 0U);
 }
 
+static int waive_own(struct volume_job *j, int users_dir)
+{
+    if (waive(j, users_dir, j->host.name) == 0)
+        return 0;
+    if (j->error.code != VOLUME_NO_SPACE)
+        return -1;
+    return job_fail(j, VOLUME_NO_SPACE,
+                    "it was not removed, because a stopped container on another host may need it, "
+                    "and there is no space to record that this host does not; remove it for all "
+                    "hosts with %s",
+                    COMMAND("volume remove %s", j->name));
+}
+
 /* Of two hosts that write their waivers and then read again, at least one finds no other host. The
  * last host writes none, so that it has an undeleted volume on record again. */
 int hosts_withdraw(struct volume_job *j, const struct volume_entry *e, int users_dir)
@@ -131,7 +156,7 @@ int hosts_withdraw(struct volume_job *j, const struct volume_entry *e, int users
     if (hosts_find(j, e, users_dir, &found) < 0)
         return -1;
     if (has_others(j, &found) && volume_hosts_contain(&found, j->host.name) &&
-        (job_check_wanted(j) < 0 || hosts_waive(j, users_dir, j->host.name) < 0 ||
+        (job_check_wanted(j) < 0 || waive_own(j, users_dir) < 0 ||
          hosts_find(j, e, users_dir, &found) < 0))
         return -1;
     if (!has_others(j, &found))

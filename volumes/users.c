@@ -298,8 +298,10 @@ static int release(struct volume_job *j, struct volume_entry *e)
             !directory_is_gone())
             rc = job_fail_errno(j, "release a user");
     }
-    if (rc == 0 && is_on_record)
-        rc = hosts_waive(j, users.dir, j->member);
+    /* The record stops only an engine's removal, so a lack of space does not fail a release. */
+    if (rc == 0 && is_on_record && hosts_release(j, e, users.dir, j->member) < 0 &&
+        !(is_found && j->error.code == VOLUME_NO_SPACE))
+        rc = -1;
     users_close(&users);
     if (rc == 0 && !is_found && !is_on_record)
         return job_fail(j, VOLUME_NOT_FOUND, "host %s does not use it; see %s", j->member,

@@ -263,7 +263,8 @@ int hosts_init(struct volume_job *j, const struct volume_entry *e);
 /* Puts this host on record. Needs the lock. */
 int hosts_record(struct volume_job *j, const struct volume_entry *e, int users_dir);
 /* Takes @host off the record, until its next attach. */
-int hosts_waive(struct volume_job *j, int users_dir, const char *host);
+int hosts_release(struct volume_job *j, const struct volume_entry *e, int users_dir,
+                  const char *host);
 int hosts_find(struct volume_job *j, const struct volume_entry *e, int users_dir,
                struct volume_hosts *found);
 /* Succeeds if no other host is on record. Otherwise takes this host off the record, and fails with

@@ -192,6 +192,17 @@ def a_write_waits_for_a_paused_host_to_release_a_deleted_file(c):
     equal(result.result(), 0)
 
 
+@test()
+def a_write_waits_for_the_expiry_of_a_host_that_holds_a_deleted_file(c):
+    outages.prepare(c, write_behind=False)
+    path = fill_beside_removed_volume(c)
+    follower = next(k for k in (2, 3) if k != c.leader())
+    write(c.mnt(follower, "opens-a-session"))
+    with outages.pause(c, follower):
+        os.unlink(path)
+        equal(write(path, b"x" * MIB), 0)
+
+
 @test(nodes=1, up=False)
 def a_container_starts_on_a_full_filesystem_to_delete_files(c):
     c.give_disks(200 * MIB).up()
@@ -209,6 +220,27 @@ def a_container_starts_on_a_full_filesystem_to_delete_files(c):
         pod = driver.publish("big", "cleaner")
         os.unlink(pod / "0")
         wait_until(lambda: write_error(pod / "new", MIB) == 0, 10, "the space of the deleted file")
+
+
+@test()
+def a_host_is_released_without_room_for_its_waiver(c):
+    with Plugin(c, 1) as one, Plugin(c, 2) as two:
+        for name in "running", "unlisted", "stopped":
+            one.call("Create", Name=name)
+            two.call("Mount", Name=name, ID="a")
+        two.call("Unmount", Name="stopped", ID="a")
+        shutil.rmtree(c.mnt(1, "volumes", "unlisted", "hosts"))
+        top = c.mnt(1, "volumes")
+        run(PAXFS, "quota", "set", top + "/stopped/users", "--inodes", 1)
+        error = one.attempt("Remove", Name="stopped")["Err"]
+        check("no space" in error and "paxfs volume remove stopped" in error, error)
+        run(PAXFS, "quota", "set", top, "--inodes", 1)
+        for name in "running", "unlisted", "stopped":
+            volume(c, 1, "release", name, "n2")
+        run(PAXFS, "quota", "set", top, "--inodes", 1000)
+        for name in "running", "stopped":
+            one.call("Remove", Name=name)
+        volume(c, 1, "remove", "unlisted")
 
 
 @test(nodes=1)
