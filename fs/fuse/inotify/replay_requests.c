@@ -8,6 +8,7 @@
 #include <linux/fuse.h>
 #include <utlist.h>
 
+#include "base/level.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
@@ -51,8 +52,9 @@ static bool has_reserved_argument(const struct fuse_in_header *in)
     switch (in->opcode) {
     case FUSE_RENAME:
         return move->newdir == REPLAY_SINK_INO;
-    case FUSE_RENAME2: /* at any feature level, because the store can lag behind after a crash */
-        return move2->newdir == REPLAY_SINK_INO || move2->flags == REPLAY_RENAME_FLAGS;
+    case FUSE_RENAME2: /* not by the store's feature level, which can lag behind after a crash */
+        return move2->newdir == REPLAY_SINK_INO ||
+               (move2->flags == REPLAY_RENAME_FLAGS && level_known() >= LEVEL_RENAME_EVENTS);
     case FUSE_SETATTR:
         return setattr->mtime == REPLAY_MTIME_S && setattr->mtimensec == REPLAY_MTIME_NS;
     case FUSE_MKNOD:

@@ -3,6 +3,7 @@
 PAXFS_NOTIFY_KILLS sets the number of kills in the test that kills the daemon and the replayer."""
 import contextlib, ctypes, errno, glob, itertools, os, random, re, select, shutil, signal, subprocess, time
 
+import releases
 from clocks import set_clock, start_with_clock
 from files import errno_of, libc, read, write
 from harness import PAXFS, check, check_in_time, detach, note, now, run, skip, test, wait_until
@@ -185,11 +186,29 @@ def a_call_with_a_reserved_argument_is_never_executed(c):
         os.umask(mask)
         check(errors == [errno.EINVAL, errno.EINVAL, errno.EOPNOTSUPP], str(errors))
         check(os.listdir(directory) == [] and os.stat(directory).st_ctime_ns == before.st_ctime_ns, "a change")
-        write(directory + "/old", b"")
-        old, new = os.fsencode(directory + "/old"), os.fsencode(directory + "/new")
-        check(libc.renameat2(-100, old, -100, new, RESERVED_FLAGS) < 0 and ctypes.get_errno() == errno.EINVAL and
-              os.listdir(directory) == ["old"], "the rename was not refused")
-        os.unlink(old)
+
+
+def rename_with_reserved_flags(directory):
+    """Returns the errno, and the names that exist afterwards."""
+    write(directory + "/old", b"")
+    old, new = os.fsencode(directory + "/old"), os.fsencode(directory + "/new")
+    error = ctypes.get_errno() if libc.renameat2(-100, old, -100, new, RESERVED_FLAGS) < 0 else 0
+    return error, sorted(os.listdir(directory))
+
+
+@test(unfinished=True)
+def a_rename_with_the_reserved_flags_is_never_executed(c):
+    for directory in watched_dir(c, "reserved"):
+        result = rename_with_reserved_flags(directory)
+        check(result == (errno.EINVAL, ["old"]), str(result))
+
+
+@test(nodes=1, up=False)
+def a_daemon_that_cannot_pair_renames_reserves_no_flags(c):
+    releases.stay_at_finished_level()
+    os.mkdir(directory := c.up().mnt(1, "layer"))
+    result = rename_with_reserved_flags(directory)
+    check(result == (0, ["new", "old"]), str(result))
 
 
 @test()
