@@ -7,7 +7,6 @@
 
 #include <linux/fuse.h>
 
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/frontend_translate.h"
@@ -82,13 +81,14 @@ static uint64_t examine_main_file(uint64_t dir, const char *name, struct holding
     return exists ? attr.ino : 0;
 }
 
-/* The search reads all descriptors of the process, so a negative result is kept. A process cannot
+/* A mount that ended below LEVEL_LOST_LOCKS has left no fence, and its descriptors can outlast the
+ * rise and any number of later mounts.
+ *
+ * The search reads all descriptors of the process, so a negative result is kept. A process cannot
  * connect through a mount that has ended, and neither can a later process with the same ID. */
 static bool has_ended_connection(const struct holding *h, uint64_t ino, const char *name)
 {
     struct frontend *f = h->frontend;
-    if (store_level(f->config.store) >= LEVEL_LOST_LOCKS) /* a fence stops the process instead */
-        return false;
     struct database_names *names = &f->database_names;
     struct searched_process *entry =
         &names->searched[(ino + h->pid) % ARRAY_COUNT(names->searched)];

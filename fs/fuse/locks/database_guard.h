@@ -3,7 +3,7 @@
  * fs/fuse/locks/lost_databases.h retires the descriptors that such an instance has. But SQLite also
  * creates, opens and removes FILE-journal, FILE-wal and FILE-shm by their paths. It does so only
  * under a lock on FILE, so these calls fail in a process that still relies on a lost one: a lock
- * that was revoked or broken, or, below LEVEL_LOST_LOCKS, that has ended with an earlier mount. */
+ * that was revoked or broken, or that has ended with an earlier mount. */
 #ifndef FS_FUSE_LOCKS_DATABASE_GUARD_H
 #define FS_FUSE_LOCKS_DATABASE_GUARD_H
 

@@ -574,6 +574,27 @@ def an_instance_of_an_ended_mount_changes_nothing_through_the_next_one(c):
             s.check(is_killed)
 
 
+@test(up=False)
+def an_instance_whose_mount_ended_before_the_rise_changes_nothing_after_it(c):
+    """Its locks have left no record, so it has no fence."""
+    releases.stay_at_finished_level()
+    outages.prepare(c)
+    with Services() as services:
+        successions = [Succession(c, services, mode, story)
+                       for mode, story in (("exclusive", "checkpointed"), ("delete", "begun"), ("truncate", "begun"))]
+        end_mount(c)
+        trees.write(c.mnt(HOME, "opens-a-session"), b"")
+        os.environ["PAXFS_UNFINISHED"] = "1"
+        for k in c.running():
+            c.stop(k)
+            c.start(k)
+        wait_until(lambda: outages.paxfs(c, HOME, "upgrade", "finish", expect=None).code == 0, 60, "the level rises")
+        releases.await_level(c, LOST_LOCKS_LEVEL)
+        for s in successions:
+            s.start_successor(OTHER)
+            s.check(False)
+
+
 @test()
 def a_process_can_connect_again_after_its_mount_has_ended(c):
     outages.prepare(c)
