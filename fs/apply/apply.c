@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/debug_assert.h"
+#include "fs/apply/apply_bar.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_late.h"
 #include "fs/apply/apply_orphan.h"
@@ -177,7 +178,8 @@ static int conclude(int rc, struct fs_outcome *outcome)
     if (rc < 0)
         return rc;
     bool keeps_from = rc == ERESTART || rc == EDQUOT || rc == FS_NEEDS_SERVICE ||
-                      (rc == ENOSPC && outcome->verdict == FS_SPACE_RECLAIMABLE);
+                      (rc == ENOSPC && outcome->verdict == FS_SPACE_RECLAIMABLE) ||
+                      (rc == EIO && outcome->verdict == APPLY_BARRED);
     if (rc > 0)
         *outcome = (struct fs_outcome){.error = rc, .from = keeps_from ? outcome->from : 0};
     return 0;

@@ -48,7 +48,13 @@ int apply_check_bar(const struct apply *a, uint64_t ino, const struct lock_table
     int rc = get_named_file(a, ino, &inode);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
-    return refuses(bar, c, inode.attr.size, removes_name) ? EIO : 0;
+    if (!refuses(bar, c, inode.attr.size, removes_name))
+        return 0;
+    if (c->has_service && !a->s->over) {
+        a->outcome->verdict = APPLY_BARRED;
+        a->outcome->from = ino;
+    }
+    return EIO;
 }
 
 int apply_prune_bars(const struct apply *a, uint64_t ino, struct lock_table *t)

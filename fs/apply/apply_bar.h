@@ -16,6 +16,9 @@
 
 #include "fs/apply/apply.h"
 
+/* As the verdict of an EIO, it keeps `from` in the outcome: the barred file, for the status. */
+constexpr uint32_t APPLY_BARRED = UINT32_MAX;
+
 /* Checks the command against the bars in @t, the locks of the file @ino. Returns 0, -errno, or EIO
  * if a bar refuses it, or may do so once it names its service. */
 [[nodiscard]] int apply_check_bar(const struct apply *a, uint64_t ino, const struct lock_table *t,

@@ -217,6 +217,10 @@ struct frontend_view {
     } kernel;
 };
 void frontend_view(struct frontend *f, struct frontend_view *view);
+/* Counts the files whose bars have refused a call and still exist. Sets @first_ino if any do. */
+uint32_t frontend_find_barred(struct frontend *f, uint64_t *first_ino);
+/* Whether the store has an unreleased lock that this host took through an earlier mount. */
+bool frontend_has_old_locks(struct frontend *f);
 /* Adds the snapshots that programs on this mount are reading to @set. */
 void frontend_used_snapshots(struct frontend *f, struct pin_set *set);
 

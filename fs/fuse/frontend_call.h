@@ -41,6 +41,7 @@ struct call_fence {
     _Atomic uint16_t named_service; /* that service, for other threads; until then SERVICE_ANY */
     uint8_t *bytes;      /* a copy of the named command while that is submitted, or NULL */
     uint64_t ended_news; /* ended_locks.news when the call was last held for a round; 0: never */
+    uint64_t settled_news; /* ended_locks.settled_news before the call was checked or submitted */
     uint64_t held_ns;
     bool are_closes_known;
     _Atomic bool awaits_end; /* it is held until its fence has ended */

@@ -189,6 +189,7 @@ static void submit_with_service(struct call *c)
 {
     struct frontend *f = c->frontend;
     uint64_t now_ns = clock_now_ns();
+    c->fence.settled_news = atomic_load(&f->fencing.ended.settled_news);
     frontend_ref(f); /* another thread may end the call as soon as it is held */
     if (hold(f, c, now_ns))
         closes_await(f, 0, now_ns, release_held); /* a different worker may have read the close */
@@ -198,15 +199,18 @@ static void submit_with_service(struct call *c)
 }
 
 /* The refusal of @c may be due to a lock of an ended mount whose file is closed by now. Returns
- * true if @c is held until a round has found that out. It is then submitted again, as @bytes. */
+ * true if @c is held until a round has found that out. It is then submitted again, as @bytes.
+ *
+ * Such a lock may have been released, and the next round may have found none, between the refusal
+ * and its result. So any lock counts that was possible since the submission. */
 static bool hold_for_round(struct call *c, uint8_t *bytes)
 {
     struct frontend *f = c->frontend;
     struct fence_state *s = &f->fencing;
     LOCK_UNTIL_RETURN(s);
     const uint64_t news = atomic_load(&s->ended.news);
-    if (!fencing_may_have_ended_locks(f) || c->fence.ended_news == news ||
-        atomic_load(&f->stopping) || !atomic_load(&c->is_claimable))
+    if (c->fence.settled_news == news || c->fence.ended_news == news || atomic_load(&f->stopping) ||
+        !atomic_load(&c->is_claimable))
         return false;
     c->request.bytes = bytes;
     c->fence.ended_news = news;
@@ -287,5 +291,7 @@ bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outc
         atomic_store(&s->is_new_mount, false);
     if ((*outcome)->error == EIO && c->fence.is_named)
         note_refusal(c);
+    if ((*outcome)->error == EIO && (*outcome)->from)
+        fencing_on_barred(f, (*outcome)->from);
     return false;
 }

@@ -213,3 +213,34 @@ pid_t fencing_find_holder(struct frontend *f, uint64_t *ino)
     *ino = s->ended.held_ino;
     return s->ended.holder;
 }
+
+struct old_lock_search {
+    const struct frontend *frontend;
+    bool is_found;
+};
+
+/* Until the host's first command, the locks of a crashed mount are not even revoked. */
+static void note_if_old(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    (void)ino;
+    struct old_lock_search *search = context;
+    const struct frontend *f = search->frontend;
+    search->is_found |= is_held && l->node == f->config.node_id &&
+                        !(l->as.flags & FS_LOCK_RELEASED) &&
+                        HANDLE_NUMBER(l->as.handle) <= f->fencing.ended.last_handle;
+}
+
+bool frontend_has_old_locks(struct frontend *f)
+{
+    struct ended_locks *e = &f->fencing.ended;
+    struct old_lock_search search = {.frontend = f};
+    struct store_reader *reader;
+    const bool is_current = atomic_load(&f->fencing.is_current);
+    if (f->config.resumes || atomic_load(&e->has_no_old_locks) ||
+        store_level(f->config.store) < LEVEL_LOST_LOCKS || store_look(f->config.store, &reader) < 0)
+        return false;
+    int rc = store_locks(reader, note_if_old, &search);
+    store_look_end(reader);
+    atomic_store(&e->has_no_old_locks, rc == 0 && is_current && !search.is_found);
+    return search.is_found;
+}

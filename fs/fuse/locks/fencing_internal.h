@@ -19,6 +19,8 @@ void fencing_follow_store_locked(struct frontend *f);
 uint64_t fencing_closed_by_locked(struct frontend *f, uint16_t service);
 /* The descriptor @handle of @ino may be older than the loss of a lock on that file. */
 bool fencing_precedes_loss(const struct frontend *f, uint64_t ino, uint64_t handle);
+/* A bar has refused a change of @ino. */
+void fencing_on_barred(struct frontend *f, uint64_t ino);
 
 /* ---- fencing_ended.c ---- */
 

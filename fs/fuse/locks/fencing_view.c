@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/lock_order.h"
+#include "base/log.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/store/read/lock_query.h"
 
@@ -143,6 +144,8 @@ void fencing_on_revoked(struct frontend *f, uint64_t ino)
         return;
     if (ino) {
         note_loss(f, ino);
+        (void)atomic_compare_exchange_strong(&f->fencing.barred[ino % FENCE_BAR_BUCKETS],
+                                             &(uint64_t){ino}, 0); /* this is a new bar */
     } else if (store_look(f->config.store, &reader) == 0) {
         (void)store_barred_files(reader, f->config.node_id, note_loss, f);
         store_look_end(reader);
@@ -153,4 +156,25 @@ bool fencing_precedes_loss(const struct frontend *f, uint64_t ino, uint64_t hand
 {
     return ino && handle &&
            HANDLE_NUMBER(handle) <= atomic_load(&f->fencing.losses[ino % FENCE_LOSS_BUCKETS]);
+}
+
+void fencing_on_barred(struct frontend *f, uint64_t ino)
+{
+    if (atomic_exchange(&f->fencing.barred[ino % FENCE_BAR_BUCKETS], ino) != ino)
+        log_event(LOG_WARN, "event=file_barred ino=%lu", ino);
+}
+
+uint32_t frontend_find_barred(struct frontend *f, uint64_t *first_ino)
+{
+    uint32_t count = 0;
+    for (size_t i = 0; i < FENCE_BAR_BUCKETS; i++) {
+        struct store_reader *reader;
+        const uint64_t ino = atomic_load(&f->fencing.barred[i]);
+        if (ino == 0 || store_look(f->config.store, &reader) < 0)
+            continue;
+        if (store_is_barred(reader, f->config.node_id, ino) > 0 && count++ == 0)
+            *first_ino = ino;
+        store_look_end(reader);
+    }
+    return count;
 }

@@ -10,7 +10,7 @@
 #include "fs/request.h"
 
 /* Primes, so that inode numbers with any stride spread. */
-enum { FENCE_CLOSE_BUCKETS = 251, FENCE_LOSS_BUCKETS = 4093 };
+enum { FENCE_CLOSE_BUCKETS = 251, FENCE_LOSS_BUCKETS = 4093, FENCE_BAR_BUCKETS = 61 };
 
 struct revoked_lock {
     struct locked_key key;
@@ -42,10 +42,11 @@ struct ended_locks {
     _Atomic uint64_t news;
     /* Its value before the last round, and before the last one that found no lock. */
     _Atomic uint64_t searched_news, settled_news;
-    _Atomic uint32_t steps;       /* unfinished steps of the round; 0: none is running */
-    _Atomic uint64_t began_ns;    /* of the last round */
-    _Atomic uint64_t searched_ns; /* the beginning of the last round that has ended */
-    _Atomic uint64_t wanted_ns;   /* a call waits for a round that begins after this time */
+    _Atomic uint32_t steps;        /* unfinished steps of the round; 0: none is running */
+    _Atomic uint64_t began_ns;     /* of the last round */
+    _Atomic uint64_t searched_ns;  /* the beginning of the last round that has ended */
+    _Atomic uint64_t wanted_ns;    /* a call waits for a round that begins after this time */
+    _Atomic bool has_no_old_locks; /* no lock up to `last_handle` is left */
     /* Under the lock of struct fence_state: a process that has such a file open, or 0. */
     pid_t holder;
     uint64_t held_ino;
@@ -81,6 +82,8 @@ struct fence_state {
     _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];
     /* The last handle before the latest loss of a lock, by inode number. */
     _Atomic uint64_t losses[FENCE_LOSS_BUCKETS];
+    /* The latest file whose bar has refused a call, by inode number; or 0. */
+    _Atomic uint64_t barred[FENCE_BAR_BUCKETS];
     struct request first_read, command;
     struct ended_locks ended;
     struct fence_ending ending;

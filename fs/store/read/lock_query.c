@@ -127,6 +127,20 @@ int store_barred_files(struct store_reader *r, uint64_t node,
     return rc;
 }
 
+int store_is_barred(struct store_reader *r, uint64_t node, uint64_t ino)
+{
+    struct lock_table *table;
+    struct fs_attr attr;
+    int rc = store_getattr(r, ino, &attr);
+    if (rc || attr.nlink == 0)
+        return rc == -ESTALE ? 0 : rc;
+    rc = read_locks(r, ino, &table);
+    if (rc == 0)
+        rc = lost_locks_find_bar(table, node, nullptr) != LOCK_BAR_NONE;
+    free(table);
+    return rc;
+}
+
 struct locks_listing {
     void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held);
     void *context;

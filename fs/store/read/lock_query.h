@@ -30,5 +30,7 @@ int store_file_locks(struct store_reader *r, uint64_t ino,
 /* Each file from which a lost lock bars @node (fs/lost_locks.h). 0 or -errno. */
 int store_barred_files(struct store_reader *r, uint64_t node,
                        void (*each)(void *context, uint64_t ino), void *context);
+/* Returns 1 if @ino is such a file and has a name, 0, or -errno. */
+int store_is_barred(struct store_reader *r, uint64_t node, uint64_t ino);
 
 #endif

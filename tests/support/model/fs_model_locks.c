@@ -203,7 +203,11 @@ static enum model_fence check_file(const struct model *m, uint64_t node, const s
     }
     if (is_refused)
         return MODEL_FENCED_FILE;
-    return is_barred(m, node, c, ino, removes_name) ? MODEL_BARRED_FILE : MODEL_NO_FENCE;
+    if (!is_barred(m, node, c, ino, removes_name))
+        return MODEL_NO_FENCE;
+    if (c->has_service)
+        *from = ino;
+    return MODEL_BARRED_FILE;
 }
 
 static uint64_t ino_of(const struct model *m, uint64_t dir, const char *name, size_t size)
