@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "fs/store/read/lock_query.h"
 #include "state/setting_table.h"
 
@@ -38,6 +39,10 @@ void fence_report_pack(struct buffer *b, const struct host *h)
     pack_key_u64(b, "fenced_services", h->mount.frontend ? own.count : 0);
     pack_key_u64(b, "refused_calls", view.fence_refusals);
     pack_key_u64(b, "refused_calls_total", h->mount.earlier_fence_refusals + view.fence_refusals);
+    pack_key_bool(b, "all_services_fenced", h->mount.frontend && fences_cover(&own, SERVICE_ANY));
+    pack_key_u64(b, "old_process", own.count ? (uint64_t)view.old_holder : 0);
+    pack_key_bool(b, "has_old_locks",
+                  h->mount.frontend && frontend_has_old_locks(h->mount.frontend));
     pack_end_map(b, map);
 }
 
@@ -54,9 +59,21 @@ static void find_first(void *context, uint64_t ino, const struct lock *l, bool i
         *search = (struct search){l->node, ino, *l};
 }
 
+/* The unit can also be a login session or a container, which need not end with the process. */
+static void advise(const struct lock *l, bool is_ended, char remedy[FENCE_TEXT_SIZE])
+{
+    const char *suffix = strrchr(l->unit, '.');
+    const bool can_restart = suffix && strcmp(suffix, ".service") == 0;
+    snprintf(remedy, FENCE_TEXT_SIZE, "stop process %" PRIu32 "%s%s; the fence ends when %s",
+             l->as.pid, can_restart ? ", or restart " : "", can_restart ? l->unit : "",
+             is_ended ? "the locked files of that mount are closed"
+                      : "the revoked locks are unlocked or closed");
+}
+
 /* The fence for a lock of an ended mount is reported only once its holder is found. After a reboot,
  * it ends without any effect. */
-bool fence_report_services(const struct host *h, char *text, size_t size)
+bool fence_report_services(const struct host *h, char text[FENCE_TEXT_SIZE],
+                           char remedy[FENCE_TEXT_SIZE])
 {
     const struct fences own = own_fences(h);
     struct search first = {.node = h->config.node_id};
@@ -79,11 +96,36 @@ bool fence_report_services(const struct host *h, char *text, size_t size)
     if (own.count > 1)
         snprintf(others, sizeof others, " (one of %u fenced services)", own.count);
     const char *service = first.lock.unit[0] ? first.lock.unit : "its service";
-    snprintf(text, size,
+    const bool fences_all = fences_cover(&own, SERVICE_ANY);
+    snprintf(text, FENCE_TEXT_SIZE,
              "process %" PRIu32 " lost its lock on inode %" PRIu64
-             " %s, so changes by %s fail with EIO%s",
+             " %s, so changes by %s%s fail with EIO%s",
              first.lock.as.pid, first.ino,
              view.old_holder ? "when an earlier mount ended" : "to another host",
-             own.services[0] == SERVICE_ANY ? "all programs on this host" : service, others);
+             fences_all ? "all programs on this host" : service,
+             fences_all ? "" : " and by processes without a known service", others);
+    advise(&first.lock, view.old_holder != 0, remedy);
+    return true;
+}
+
+bool fence_report_bars(const struct host *h, char text[FENCE_TEXT_SIZE], char remedy[ADVICE_SIZE])
+{
+    uint64_t ino = 0;
+    char others[48] = "";
+    const uint32_t count = h->mount.frontend ? frontend_find_barred(h->mount.frontend, &ino) : 0;
+    if (count == 0)
+        return false;
+    if (count > 1)
+        snprintf(others, sizeof others, " (one of %" PRIu32 " barred files)", count);
+    snprintf(text, FENCE_TEXT_SIZE,
+             "this host has lost an exclusive lock on inode %" PRIu64
+             ", so changes to that file fail with EIO here%s",
+             ino, others);
+    advice_format(remedy,
+                  "to see the file's name, run find %s -inum %" PRIu64
+                  ". Stop the programs that wrote to it under the lost lock. The bar ends when a "
+                  "program on this host gets that lock. If no other host uses the file, you can "
+                  "instead run %s",
+                  SHELL_WORD(h->mount.dir), ino, COMMAND("locks --break %" PRIu64, ino));
     return true;
 }

@@ -487,7 +487,8 @@ static void check_data_sources(const struct host *h, struct health *health)
 
 static void judge_fences(const struct host *h, struct health *health)
 {
-    char text[sizeof health->reasons[0].text];
+    char text[FENCE_TEXT_SIZE], remedy[ADVICE_SIZE];
+    static_assert(sizeof text == sizeof health->reasons[0].text);
     EACH_SEAT (h, seat) {
         const struct member *m = &h->membership.members[seat];
         bool has_old_mount = seat == h->self
@@ -504,13 +505,16 @@ static void judge_fences(const struct host *h, struct health *health)
                  m->is_arbiter ? "but it is an arbiter, which has no mount and still votes"
                                : "so its mount fails every call with EIO");
     }
-    if (!fence_report_services(h, text, sizeof text))
+    if (fence_report_bars(h, text, remedy)) {
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "file_barred", "%s", remedy);
+        memcpy(r->text, text, sizeof text);
+    }
+    if (!fence_report_services(h, text, remedy))
         return;
     bool fences_all = h->membership.members[h->self].fences.services[0] == SERVICE_ANY;
     struct reason *r =
         health_add_reason(health, fences_all ? IMPACT_MOUNT : IMPACT_DEGRADED, "service_fenced",
-                          "stop or restart that service; the fence ends when it has unlocked or "
-                          "closed its revoked locks. See %s",
+                          "%s. See %s", remedy,
                           STORE_COMMAND("locks"));
     memcpy(r->text, text, sizeof text);
 }
