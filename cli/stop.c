@@ -14,6 +14,7 @@
 #include "cli/common/asking.h"
 #include "cli/common/can_stop.h"
 #include "cli/common/locate.h"
+#include "cli/common/old_locks.h"
 #include "cli/common/usage.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
@@ -67,6 +68,7 @@ static void warn_if_needed(const char *state_dir)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
     can_stop_warn_of_early_changes(state_dir, &status.result);
+    old_locks_warn_before_stop(state_dir, &status.result);
     warn_of_closed_port(&status.result);
     admin_response_deinit(&status);
 }

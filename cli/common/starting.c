@@ -16,6 +16,7 @@
 #include "cli/common/asking.h"
 #include "cli/common/host.h"
 #include "cli/common/old_cluster.h"
+#include "cli/common/old_locks.h"
 #include "cli/common/report.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
@@ -218,7 +219,7 @@ int starting_report(const char *verb, const char *state_dir, const char *news)
     fflush(stdout);
     char dir[PATH_MAX];
     if (mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED)
-        return mount_fault_report(verb, state_dir) ? -EIO : 0;
+        return mount_fault_report(verb, state_dir) || old_locks_report(verb, state_dir) ? -EIO : 0;
     (void)mount_fault_report("warning", state_dir);
     return 0;
 }

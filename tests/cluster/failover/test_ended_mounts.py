@@ -1,10 +1,14 @@
 """A program that has lost a lock with its mount is fenced until it has closed the old descriptor."""
-import errno, os
+import errno, os, time
+from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from failovers import Changes, scene
+from distance import Distance
+from failovers import Changes, Scene, scene
 from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, lock, open_locked, read, write
-from harness import MOUNT, check, run, test, wait_until
+from files import errno_of
+from harness import MOUNT, PAXFS, check, detach, run, test, wait_until
+from services import Services
 
 
 def stop_and_start(s, meanwhile):
@@ -128,3 +132,68 @@ def a_reboot_fences_no_service(c):
         restarted.call(lock, restarted.call(os.open, s.here(exclusive.name), os.O_RDWR), "flock", False)
         s.check_unfenced(reader, "the reader after the reboot")
         reader.call(os.unlink, s.here(shared.name))
+
+
+def write_in_a_burst(fds):
+    """Returns the number of failed writes. They begin 5 ms apart, so that some meet each step of the fence's end."""
+    def fails(i):
+        time.sleep(i * 0.005)
+        return errno_of(os.pwrite, fds[i], CHANGED, 0) != 0
+    with ThreadPoolExecutor(len(fds)) as pool:
+        return sum(pool.map(fails, range(len(fds))))
+
+
+@test(up=False, unfinished=True)
+def no_write_of_a_restarted_service_fails_while_its_fence_ends(c):
+    """On a distant host, a refusal can arrive after the search has found that no old lock is left."""
+    with Distance(c, 3, 0) as distance, Services() as services:
+        outages.prepare(c, write_behind=False)
+        s = Scene(c, services, 3)
+        names = [s.new_file(s.witness, "data") for _ in range(40)]
+        for _ in range(4):
+            old = s.owner()
+            detach_and_mount(s, lambda: None)
+            restarted = old.service.process()
+            fds = [restarted.call(os.open, s.here(name), os.O_WRONLY) for name in names]
+            wait_until(lambda: "process %d " % old.process.pid in fence_reason(s), 10, "the status names the process")
+            distance.round_trip_ms.value = 40
+            old.process.end()
+            failures = restarted.call(write_in_a_burst, fds)
+            distance.round_trip_ms.value = 0
+            check(failures == 0, "%d writes have failed" % failures)
+            restarted.end()
+
+
+def stop_and_mount(s, expect):
+    """Returns the output of both commands."""
+    return (outages.paxfs(s.c, s.victim, "stop").output,
+            run(PAXFS, "mount", s.c.state(s.victim), s.c.mnt(s.victim), expect=expect).output)
+
+
+@test(unfinished=True)
+def stop_mount_and_start_name_the_process_that_keeps_a_service_fenced(c):
+    with scene(c) as s:
+        old = s.owner(process=s.services.new("old.service").process())
+        stopped, mounted = stop_and_mount(s, 0)
+        check("warning: process %d loses its lock on inode %d" % (old.process.pid, old.inode) in stopped, stopped)
+        for said in mounted, outages.paxfs(c, s.victim, "start").output:
+            check("warning: process %d lost its lock" % old.process.pid in said and "restart old.service" in said and
+                  "by old.service and by processes without a known service" in said, said)
+        old.process.end()
+        s.check_unfenced(old.service.process(), "the restarted service")
+        said = "".join(stop_and_mount(s, 0))
+        check("its lock" not in said, said)
+
+
+@test(unfinished=True)
+def mount_and_start_fail_while_an_old_process_keeps_the_whole_host_fenced(c):
+    with scene(c) as s:
+        old = s.owner(process=s.services.in_root_cgroup().process())
+        c.kill(s.victim)
+        detach(c.mnt(s.victim))
+        for said in (run(PAXFS, "mount", c.state(s.victim), c.mnt(s.victim), expect=32).output,
+                     outages.paxfs(c, s.victim, "start", expect=1).output):
+            check("all programs on this host" in said and "stop process %d;" % old.process.pid in said, said)
+        old.process.end()
+        outages.paxfs(c, s.victim, "start")
+        s.check_works(s.witness, "a service without locks")

@@ -84,6 +84,30 @@ def a_bar_outlasts_a_takeover_and_ends_with_break(c):
         guest.call(os.pwrite, fd, CHANGED, 0)
 
 
+@test(unfinished=True)
+def the_status_and_the_log_name_a_file_whose_bar_has_refused_a_call(c):
+    def reports():
+        return [r["text"] + r["what_to_do"] for r in c.status(s.victim)["reasons"] if r["code"] == "file_barred"]
+    with scene(c) as s:
+        written, removed = s.owner(), s.owner()
+        guest, fd = open_guest(s, written)
+        fail_over(s, written, removed)
+        for helper in written, removed:
+            helper.process.end()
+            s.check_unfenced(helper.service.process(), "the restarted helper")
+        check(not reports(), "a bar that has refused nothing is reported")
+        for helper, call, end_bar in (
+                (written, (os.pwrite, fd, CHANGED, 0), lambda: outages.paxfs(c, s.other, "locks", "--break", written.inode)),
+                (removed, (os.unlink, s.here(removed.name)), lambda: os.unlink(s.there(removed.name)))):
+            for _ in range(2):
+                check_barred(s, helper, guest, *call)
+            said = str(reports())
+            check("inode %d," % helper.inode in said and "paxfs locks --break %d" % helper.inode in said, said)
+            wait_until(lambda: c.log(s.victim).count("event=file_barred ino=%d\n" % helper.inode) == 1, 10, "one event")
+            end_bar()
+            wait_until(lambda: not reports(), 10, "the status no longer reports the bar")
+
+
 def lock_records(fd, records):
     for record in records:
         range_command(fd, fcntl.F_SETLK, fcntl.F_WRLCK, 2 * record, 1)
