@@ -33,8 +33,11 @@ def cache(here, there, names):
         make_old(os.path.join(here, name))
 
 
-def await_earlier_uses(here, there):
-    """A host reports its uses in order, so a new file's atime shows that the earlier ones have arrived."""
+def await_earlier_uses(here, there, *used):
+    """Waits for the files @used, and for a marker, after which no other use is expected. The marker alone can
+    overtake a use that is being repeated, for example because the other host had claimed the directory."""
+    for name in used:
+        await_use(os.path.join(here, name))
     write(here + "/marker", DATA)
     cache(here, there, ["marker"])
     os.unlink(here + "/marker")
@@ -75,7 +78,7 @@ def a_cleanup_by_atime_spares_the_files_that_were_used_in_any_way(c):
         os.copy_file_range(f.fileno(), copy.fileno(), len(DATA), 0)
     os.stat(there + "/listed")
 
-    await_earlier_uses(here, there)
+    await_earlier_uses(here, there, "copied", "link", "mapped", "program", "read", "sent", "target")
     run("find", here, "!", "-type", "d", "-atime", "+30", "-delete")
     left = sorted(os.listdir(here))
     check(left == ["copied", "copy", "link", "mapped", "program", "read", "sent", "target"], left)
@@ -94,7 +97,7 @@ def a_file_that_stays_open_counts_when_it_is_read(c):
                 os.stat(f.name)
                 os.fstat(f.fileno())
         os.pread(examined.fileno(), 100, 0)
-        await_earlier_uses(here, there)
+        await_earlier_uses(here, there, "plain", "examined")
         old = [name for name in sorted(os.listdir(here)) if is_old(os.path.join(here, name))]
         check(old == ["idle"], old)
 
@@ -139,7 +142,7 @@ def repeated_reads_and_mounts_without_atimes_write_nothing(c):
     check(is_old(here + "/file") and is_old(here + "/link"), "a mount without atimes has advanced one")
 
     read(there + "/link")
-    await_earlier_uses(here, there)
+    await_earlier_uses(here, there, "file", "link")
     times = lambda: [os.lstat(here + name).st_atime_ns for name in ("/file", "/link")]
     before = times()
     for _ in range(100):
