@@ -674,7 +674,7 @@ Test(wal, a_format_file_that_changed_is_reported)
     for (size_t i = 0; i < size; i++) {
         for (unsigned bit = 0; bit < 8; bit++) {
             uint32_t digit = (format[i] ^ (1u << bit)) - '0';
-            if (i == 19 && digit <= 9 && LEVEL_FLOOR / 10 * 10 + digit <= LEVEL_FINISHED)
+            if (i == 19 && digit <= 9 && LEVEL_FLOOR / 10 * 10 + digit <= level_known())
                 continue; /* the file of another level, whose log reads the same */
             format[i] ^= (uint8_t)(1u << bit);
             int rc = log_try_open(&l, l.disk); /* or it looks like a later version's */
