@@ -600,6 +600,12 @@ Test(stream, a_refused_buffer_ends_the_later_ones_and_fails_the_close)
         .op = FS_UNLINK, .parent = sim.dirs[0], .name = "first", .name_size = 5});
     sim_propose_other(
         &(struct fs_command){.op = FS_FORGET, .inos = (const uint8_t *)&s->ino, .ino_count = 1});
+    if (level_known() >= LEVEL_ABSENT_FILES) { /* the file stays until its space is needed */
+        sim_propose_other(&(struct fs_command){.op = FS_REAP, .deletions_max = SLOT_DELETIONS_MAX});
+        sim_pass(sim.proposed);
+        sim_propose_other(
+            &(struct fs_command){.op = FS_RECLAIM, .size = sim.reference.store->meta.space - 1});
+    }
     sim_stream_call(0, true);
     sim_settle();
     cr_expect_eq(s->error, ESTALE);

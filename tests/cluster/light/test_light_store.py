@@ -108,8 +108,8 @@ def corrupt_only_copy(c):
 
 
 @test(nodes=1, up=False, verify=False)
-def a_light_member_is_not_compared_with_an_incomplete_scan(c):
-    """Version 0.9.0 kept no light digest. The corrupt chunk pauses the scan, but does not prevent a transfer."""
+def a_corrupt_chunk_delays_neither_the_scan_of_an_old_store_nor_a_transfer(c):
+    """Version 0.9.0 kept no light digest, so a scan has to compute it before the members can be compared."""
     a = Archive(c, "single", NINTH)
     flip_all(environment(c, 1), bytes.fromhex(a.reports["chunk"]), 7)
     a.up()
@@ -117,9 +117,8 @@ def a_light_member_is_not_compared_with_an_incomplete_scan(c):
     light.join(c)
     c.start(LIGHT)
     for k in 1, LIGHT:
-        await_verdict(c, k, "not_compared", 1)
-        check("light member: not compared" in paxfs(c, k, "verify", expect=1).output, "verify gives no reason")
-        check("event=digest_differs" not in c.log(k) and "event=quarantine" not in c.log(k), "n%d has compared" % k)
+        await_verdict(c, k, "equal", 0)
+        check("event=digest_differs" not in c.log(k) and "event=quarantine" not in c.log(k), "n%d reports a difference" % k)
     check_read(c, "large", data)
 
 
