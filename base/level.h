@@ -34,6 +34,9 @@ enum {
     /* The replayer raises both inotify events of a rename with one renameat2(), whose reserved
      * flags a daemon without this level would execute after a takeover. */
     LEVEL_RENAME_EVENTS = LEVEL_BEGUN,
+    /* Each host authenticates with its own key pair. The membership has the public keys of the
+     * members and of the join tokens, and no secret (docs/internals/keys.md). */
+    LEVEL_HOST_KEYS = LEVEL_BEGUN,
     /* The highest feature level that users run. */
     LEVEL_FINISHED = LEVEL_FLOOR,
 };

@@ -81,6 +81,8 @@ static const struct layout {
     [FS_INVITE] = {"invite", HAS_MEMBER | HAS_FLAGS | HAS_SIZE | HAS_NONCE | HAS_SECRET},
     [FS_REINVITE] = {"reinvite", HAS_MEMBER | HAS_SIZE | HAS_NODE | HAS_SECRET},
     [FS_UNINVITE] = {"uninvite", HAS_SECRET},
+    [FS_ADD_TOKEN] = {"add-token", HAS_MEMBER | HAS_SECRET, LEVEL_HOST_KEYS},
+    [FS_SET_KEYS] = {"set-keys", HAS_NODE | HAS_DATA, LEVEL_HOST_KEYS},
     [FS_JOIN] = {"join", HAS_MEMBER | HAS_ADDRESS | HAS_NODE | HAS_SECRET},
     [FS_PROMOTE] = {"promote", HAS_NODE},
     [FS_REPLACE] = {"replace", HAS_INO | NEEDS_INO | HAS_NODE},
@@ -202,8 +204,15 @@ bool fs_command_asks_sync(const struct fs_command *c)
     return l && (l->has & MAY_ASK_SYNC) && c->flags == FS_ASKS_SYNC;
 }
 
+static bool is_join_with_key(const struct fs_command *c)
+{
+    return c->op == FS_JOIN && c->data_size == SECRET_SIZE + KEY_ID_SIZE;
+}
+
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (is_join_with_key(c))
+        return LEVEL_HOST_KEYS;
     return c->lock.flags & FS_LOCK_ENDED ? LEVEL_LOST_LOCKS : fs_op_level(c->op);
 }
 
@@ -409,7 +418,8 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !((has & NAME_IS_MEMBER) && c->name_size > MEMBER_NAME_MAX) &&
            !((has & MAY_HAVE_UNIT) && c->name_size >= LOCK_UNIT_SIZE) &&
            !((has & HAS_ADDRESS) && c->address_size > ADDRESS_MAX) &&
-           !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE) &&
+           !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE && !is_join_with_key(c)) &&
+           !(c->op == FS_SET_KEYS && c->data_size != sizeof(struct public_keys)) &&
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&
            !(c->is_stripped && c->data_size == 0) &&
            !(c->op == FS_INVITE && (c->flags & ~(uint32_t)FS_INVITE_FLAGS)) &&

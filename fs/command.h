@@ -47,9 +47,13 @@ enum fs_op {
     FS_VERIFY = 17,       /* nonce: every replica takes the digest at this slot */
     /* Membership (consensus/state/membership.h). Their outcome's error is 0; `verdict` tells. */
     FS_INVITE = 18, /* name data(secret) flags(FS_INVITE_*) good_for_ns replaces(a voter, or 0) */
-    FS_JOIN = 19,   /* node data(secret) name address level(that its program knows, or 0) */
+    /* node data(secret; from LEVEL_HOST_KEYS on, the host's struct key_id can follow) name address
+     * level(that its program knows, or 0) */
+    FS_JOIN = 19,
     FS_REINVITE = 80, /* node name data(secret) good_for_ns */
     FS_UNINVITE = 81, /* data(secret) */
+    FS_ADD_TOKEN = 91, /* name data(secret) */
+    FS_SET_KEYS = 92, /* node data(struct public_keys) */
     FS_PROMOTE = 20,        /* node */
     FS_REPLACE = 21,        /* node(the voter) learner */
     FS_REMOVE = 22,         /* node */

@@ -83,6 +83,8 @@ struct touched touched_by(const struct fs_command *c)
     case FS_INVITE:
     case FS_REINVITE:
     case FS_UNINVITE:
+    case FS_ADD_TOKEN:
+    case FS_SET_KEYS:
     case FS_JOIN:
     case FS_PROMOTE:
     case FS_REPLACE:

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
+#include "base/level.h"
 #include "migrate/old_formats.h"
 
 const char *membership_reason(enum membership_verdict verdict)
@@ -278,14 +279,27 @@ bool membership_advance(struct membership *m, uint64_t slot)
 
 /* ---- coming ---- */
 
+static bool has_token(const struct invitation *v, const uint8_t *secret)
+{
+    for (const struct key_id *id = v->added; id < v->added + ADDED_TOKENS_MAX; id++)
+        if (key_id_is_set(id) && memcmp(id->bytes, secret, SECRET_SIZE) == 0)
+            return true;
+    return memcmp(v->secret, secret, SECRET_SIZE) == 0;
+}
+
+const struct invitation *membership_invitation(const struct membership *m,
+                                               const uint8_t secret[SECRET_SIZE])
+{
+    for (const struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++)
+        if (v->expires_ns != 0 && has_token(v, secret))
+            return v;
+    return NULL;
+}
+
 struct invitation *membership_find_invitation(struct membership *m, const uint8_t *secret)
 {
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
-        struct invitation *v = &m->invitations[i];
-        if (v->expires_ns != 0 && memcmp(v->secret, secret, SECRET_SIZE) == 0)
-            return v;
-    }
-    return NULL;
+    const struct invitation *v = membership_invitation(m, secret);
+    return v ? &m->invitations[v - m->invitations] : NULL;
 }
 
 /* Room for one more: a free or expired one, else one whose guest has come. */
@@ -384,6 +398,22 @@ enum membership_verdict membership_reinvite(struct membership *m, uint64_t slot,
     if (verdict == MEMBERSHIP_DONE)
         *room = vacancy;
     return verdict;
+}
+
+enum membership_verdict membership_add_token(struct membership *m, const char *name,
+                                             const struct key_id *token, uint64_t time_ns)
+{
+    if (membership_invitation(m, token->bytes))
+        return MEMBERSHIP_ALREADY;
+    for (struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++) {
+        if (v->expires_ns <= time_ns || v->used_by != 0 || !is_text(v->name, name, MEMBER_NAME_MAX))
+            continue;
+        memmove(v->added + 1, v->added, sizeof v->added - sizeof v->added[0]);
+        v->added[0] = *token;
+        m->version++;
+        return MEMBERSHIP_DONE;
+    }
+    return MEMBERSHIP_NOT_INVITED;
 }
 
 enum membership_verdict membership_uninvite(struct membership *m, const uint8_t secret[SECRET_SIZE])
@@ -538,6 +568,7 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
     uint32_t latest = membership_seat_by_name(m, name);
     next.fences = m->members[latest < MEMBERS_MAX ? latest : old].fences;
     next.fences.freed_epoch = 0;
+    next.keys = m->members[old].keys;
     if (m->members[old].role == MEMBER_VOTER) {
         next.wants_vote = true;
         next.replaces = former;
@@ -712,11 +743,49 @@ enum membership_verdict membership_remove(struct membership *m, uint64_t slot, u
     return MEMBERSHIP_DONE;
 }
 
-/* ---- the level, working ahead, and the time ---- */
+/* ---- keys, the level, working ahead, and the time ---- */
+
+bool membership_accepts_keys(const struct member *member, const struct public_keys *keys)
+{
+    const struct public_keys *known = &member->keys;
+    if (!key_id_is_set(&keys->key) || public_keys_equal(keys, known))
+        return false;
+    return !key_id_is_set(&known->key) || key_id_equals(&keys->key, &known->next) ||
+           (key_id_equals(&keys->key, &known->key) && key_id_is_set(&keys->next));
+}
+
+enum membership_verdict membership_set_keys(struct membership *m, uint64_t node,
+                                            const struct public_keys *keys)
+{
+    uint32_t seat = membership_seat(m, node);
+    if (seat == MEMBERS_MAX)
+        return why_no_seat(m, node);
+    if (!membership_accepts_keys(&m->members[seat], keys))
+        return MEMBERSHIP_ALREADY;
+    m->members[seat].keys = *keys;
+    m->version++;
+    return MEMBERSHIP_DONE;
+}
+
+/* A vacancy stays, as an expired invitation whose token nobody has. */
+static void erase_tokens(struct membership *m)
+{
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
+        struct invitation *v = &m->invitations[i];
+        if (v->is_vacancy) {
+            memset(v->secret, (int)i + 1, SECRET_SIZE);
+            v->expires_ns = 1;
+        } else {
+            memset(v, 0, sizeof *v);
+        }
+    }
+}
 
 void membership_raise_level(struct membership *m, uint32_t level)
 {
     ASSERT(level > m->level);
+    if (m->level < LEVEL_HOST_KEYS && level >= LEVEL_HOST_KEYS)
+        erase_tokens(m);
     m->level = level;
     m->version++;
 }

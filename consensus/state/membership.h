@@ -13,12 +13,14 @@
 
 #include "consensus/configuration.h"
 #include "consensus/state/fences.h"
+#include "consensus/state/key_id.h"
 
 enum {
     VOTERS_MAX = 7,
     INVITATIONS_MAX = 16,
     RETIRED_MAX = 64, /* the last ones; of older ones nobody knows that they were members */
-    SECRET_SIZE = 16,
+    SECRET_SIZE = KEY_ID_SIZE,
+    ADDED_TOKENS_MAX = 3, /* of one invitation */
 };
 
 enum member_role {
@@ -39,6 +41,7 @@ struct member {
     char name[MEMBER_NAME_MAX + 1];
     char address[ADDRESS_MAX + 1]; /* "": nobody dials it */
     struct fences fences;
+    struct public_keys keys; /* none: not registered yet, or the cluster uses plain text */
 };
 
 /* The member stores the data of all files. Only such a member counts as a copy, and is a source for
@@ -55,7 +58,10 @@ static inline bool member_applies_slots(const struct member *m)
 }
 
 struct invitation {
+    /* Identifies its token. From LEVEL_HOST_KEYS on, this and every @secret below is not the
+     * token's secret, but the ID of the public key that is derived from it. */
     uint8_t secret[SECRET_SIZE];
+    struct key_id added[ADDED_TOKENS_MAX]; /* the tokens of repeated requests, newest first */
     uint64_t expires_ns; /* by the time of slots; 0: free */
     char name[MEMBER_NAME_MAX + 1];
     bool wants_vote;
@@ -141,6 +147,12 @@ enum membership_verdict membership_reinvite(struct membership *m, uint64_t slot,
 /* Cancels an invitation that no host has used. */
 enum membership_verdict membership_uninvite(struct membership *m,
                                             const uint8_t secret[SECRET_SIZE]);
+/* Gives the open invitation of @name one more token. The oldest added one makes room. */
+enum membership_verdict membership_add_token(struct membership *m, const char *name,
+                                             const struct key_id *token, uint64_t time_ns);
+/* Returns the invitation with the token @secret, even if it is used or has expired, or NULL. */
+const struct invitation *membership_invitation(const struct membership *m,
+                                               const uint8_t secret[SECRET_SIZE]);
 /* Returns the unfinished replacement of the member @name, or NULL. */
 const struct invitation *membership_vacancy(const struct membership *m, const char *name);
 /* @node comes with @secret: becomes a learner. The same node again: ALREADY; its address is set.
@@ -178,7 +190,15 @@ uint32_t membership_occupants(const struct membership *m, uint64_t node, const c
 enum membership_verdict membership_take_address(struct membership *m, uint64_t node,
                                                 const char *address);
 
-/* From the next slot on the state is of a higher level. */
+/* Returns true if @keys are the first keys of @member, add a next key, or put the next key in place
+ * of the present one. Any other change is from a command that is late. */
+bool membership_accepts_keys(const struct member *member, const struct public_keys *keys);
+/* Registers the keys of @node. ALREADY: they are not accepted. */
+enum membership_verdict membership_set_keys(struct membership *m, uint64_t node,
+                                            const struct public_keys *keys);
+
+/* From the next slot on the state is of a higher level. The rise to LEVEL_HOST_KEYS erases all
+ * tokens. */
 void membership_raise_level(struct membership *m, uint32_t level);
 /* False: it is so already. */
 bool membership_set_ahead(struct membership *m, enum membership_ahead ahead);
@@ -205,7 +225,7 @@ uint32_t membership_seat_by_name(const struct membership *m, const char *name);
 struct configuration membership_configuration(const struct membership *m);
 
 /* Canonical bytes (equal memberships give equal bytes), as its level has them. Returns the size. */
-#define MEMBERSHIP_ENCODED_MAX 8192
+#define MEMBERSHIP_ENCODED_MAX 9216
 size_t membership_encode(const struct membership *m, void *bytes);
 /* 0; -EBADMSG; -EPROTONOSUPPORT: of a level that has another format. Whether this program knows the
  * level is for the caller to see. */

@@ -3,11 +3,14 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "base/level.h"
 #include "consensus/state/membership_internal.h"
 #include "migrate/old_formats.h"
 
 enum {
-    FORMAT = 6,
+    FORMAT_WITHOUT_KEYS = 6,
+    FORMAT = 7,
+    KEYS_SIZE_MAX = (MEMBERS_MAX * 2 + INVITATIONS_MAX * ADDED_TOKENS_MAX) * KEY_ID_SIZE,
     FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
@@ -24,7 +27,8 @@ enum {
 
 static_assert(1 + 8 + 8 + LEVEL_SIZE + MEMBERS_MAX * MEMBER_SIZE_MAX +
                       INVITATIONS_MAX * INVITATION_SIZE_MAX + 1 + RETIRED_MAX * 8 + 4 +
-                      MEMBERS_MAX * FENCES_SIZE_MAX + 1 + RETIRED_MAX * (1 + MEMBER_NAME_MAX) <=
+                      MEMBERS_MAX * FENCES_SIZE_MAX + 1 + RETIRED_MAX * (1 + MEMBER_NAME_MAX) +
+                      KEYS_SIZE_MAX <=
                   MEMBERSHIP_ENCODED_MAX,
               "the longest membership fits");
 static_assert(RETIRED_MAX <= UINT8_MAX, "their count is one byte");
@@ -74,7 +78,9 @@ static bool has(const struct membership *m, enum format_part part)
 static uint8_t format_of(uint32_t level)
 {
     uint8_t old = old_format_of_membership(level);
-    return old ? old : FORMAT;
+    if (old)
+        return old;
+    return level < LEVEL_HOST_KEYS ? FORMAT_WITHOUT_KEYS : FORMAT;
 }
 
 static void encode_fencing(struct writer *w, const struct membership *m)
@@ -91,6 +97,16 @@ static void encode_fencing(struct writer *w, const struct membership *m)
         for (uint16_t k = 0; k < f->count; k++)
             write_u16(w, f->services[k]);
     }
+}
+
+static void encode_keys(struct writer *w, const struct membership *m)
+{
+    for (const struct member *member = m->members; member < m->members + MEMBERS_MAX; member++)
+        if (member->node != 0)
+            write_bytes(w, &member->keys, sizeof member->keys);
+    for (const struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++)
+        if (v->expires_ns != 0)
+            write_bytes(w, v->added, sizeof v->added);
 }
 
 size_t membership_encode(const struct membership *m, void *bytes)
@@ -122,6 +138,8 @@ size_t membership_encode(const struct membership *m, void *bytes)
         write_u8(&w, (uint8_t)m->stale_access);
     for (uint32_t i = 0; has(m, PART_RETIRED_NAMES) && i < count; i++)
         write_text(&w, m->retired_names[i], MEMBER_NAME_MAX);
+    if (m->level >= LEVEL_HOST_KEYS)
+        encode_keys(&w, m);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -257,6 +275,23 @@ static bool decode_fencing(struct cursor *c, struct membership *m)
            (m->lock_timeout_s >= LOCK_TIMEOUT_S_MIN && m->lock_timeout_s <= LOCK_TIMEOUT_S_MAX);
 }
 
+static void read_bytes(struct cursor *c, void *to, size_t size)
+{
+    const uint8_t *bytes = cursor_bytes(c, size);
+    if (bytes)
+        memcpy(to, bytes, size);
+}
+
+static void decode_keys(struct cursor *c, struct membership *m)
+{
+    for (struct member *member = m->members; member < m->members + MEMBERS_MAX; member++)
+        if (member->node != 0)
+            read_bytes(c, &member->keys, sizeof member->keys);
+    for (struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++)
+        if (v->expires_ns != 0)
+            read_bytes(c, v->added, sizeof v->added);
+}
+
 static bool decode_level(struct cursor *c, struct membership *m)
 {
     m->level = cursor_u32(c);
@@ -291,6 +326,8 @@ static bool decode_all(struct cursor *c, struct membership *m)
     m->stale_access = (enum stale_access)access;
     if (has(m, PART_RETIRED_NAMES) && !decode_retired_names(c, m))
         return false;
+    if (m->level >= LEVEL_HOST_KEYS)
+        decode_keys(c, m);
     return access <= STALE_ACCESS_ALL && cursor_done(c) && has_voter == (m->version > 0);
 }
 

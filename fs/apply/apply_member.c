@@ -37,6 +37,22 @@ static enum membership_verdict uninvite(struct apply *a)
     return membership_uninvite(&a->s->membership, a->c->data);
 }
 
+static enum membership_verdict add_token(struct apply *a)
+{
+    char name[MEMBER_NAME_MAX + 1];
+    struct key_id token;
+    copy_text(name, sizeof name, a->c->name, a->c->name_size);
+    memcpy(&token, a->c->data, sizeof token);
+    return membership_add_token(&a->s->membership, name, &token, a->time_ns);
+}
+
+static enum membership_verdict set_keys(struct apply *a)
+{
+    struct public_keys keys;
+    memcpy(&keys, a->c->data, sizeof keys);
+    return membership_set_keys(&a->s->membership, a->c->node, &keys);
+}
+
 /* A host whose program lacks the feature level would apply the log differently. */
 static bool is_outdated(const struct apply *a)
 {
@@ -51,7 +67,13 @@ static enum membership_verdict join(struct apply *a)
     char name[MEMBER_NAME_MAX + 1], address[ADDRESS_MAX + 1];
     copy_text(name, sizeof name, c->name, c->name_size);
     copy_text(address, sizeof address, c->address, c->address_size);
-    return membership_join(&a->s->membership, a->time_ns, c->data, c->node, name, address);
+    struct public_keys keys = {};
+    memcpy(&keys.key, (const uint8_t *)c->data + SECRET_SIZE, c->data_size - SECRET_SIZE);
+    enum membership_verdict verdict =
+        membership_join(&a->s->membership, a->time_ns, c->data, c->node, name, address);
+    if (verdict == MEMBERSHIP_DONE)
+        (void)membership_set_keys(&a->s->membership, c->node, &keys);
+    return verdict;
 }
 
 static enum membership_verdict come_back(struct apply *a)
@@ -95,7 +117,8 @@ static enum membership_verdict (*const changes[])(struct apply *a) = {
     [FS_PROMOTE] = promote,      [FS_REPLACE] = replace,
     [FS_REMOVE] = remove_member, [FS_SET_ADDRESS] = set_address,
     [FS_REINVITE] = invite,      [FS_UNINVITE] = uninvite,
-    [FS_RETURN] = come_back,
+    [FS_RETURN] = come_back,     [FS_ADD_TOKEN] = add_token,
+    [FS_SET_KEYS] = set_keys,
 };
 
 /* @predecessor: the node that had the name of a rejoining host before the command. */

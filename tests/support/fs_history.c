@@ -250,6 +250,8 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_INVITE: /* of members there are histories of their own */
     case FS_REINVITE:
     case FS_UNINVITE:
+    case FS_ADD_TOKEN:
+    case FS_SET_KEYS:
     case FS_JOIN:
     case FS_PROMOTE:
     case FS_REPLACE:

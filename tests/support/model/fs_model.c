@@ -1147,6 +1147,8 @@ static int dispatch(struct model *m)
     case FS_INVITE:
     case FS_REINVITE:
     case FS_UNINVITE:
+    case FS_ADD_TOKEN:
+    case FS_SET_KEYS:
     case FS_JOIN:
     case FS_PROMOTE:
     case FS_REPLACE:
