@@ -200,7 +200,7 @@ static const struct tick arbiter_status_ticks[] = {
 static const uint32_t arbiter_messages =
     1 << PEER_PAXOS | 1 << PEER_STATUS | 1 << PEER_HOST | 1 << PEER_KEYS | 1 << PEER_LEVEL |
     1 << PEER_EXAMINE | 1 << PEER_EXAMINED | 1 << PEER_TRACE_GET | 1 << PEER_REPORT_GET |
-    1 << PEER_REPORT | 1 << PEER_MEMBERS | 1 << PEER_PROGRESS;
+    1 << PEER_REPORT | 1 << PEER_MEMBERS | 1 << PEER_PROGRESS | 1 << PEER_HOST_KEYS;
 
 /* ---- the ticks ---- */
 
@@ -420,6 +420,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_HOST, on_host, PART(host), ALSO_PAUSED},
         {PEER_HANDOVER, handover_on_message, PART(handover), 0},
         {PEER_KEYS, keys_on_message, PART(keys), ALSO_PAUSED},
+        {PEER_HOST_KEYS, keys_on_message, PART(keys), ALSO_PAUSED},
         {PEER_PROGRESS, copies_on_message, PART(copies), ALSO_PAUSED},
         {PEER_LEVEL, levels_on_message, PART(levels), 0},
         {PEER_MEMBERS, arbiter_on_members, PART(host), ALSO_OF_GUESTS},

@@ -17,6 +17,7 @@
 #include "node/members/forming.h"
 #include "node/members/gossip.h"
 #include "node/members/hello.h"
+#include "node/members/keys/host_keys.h"
 #include "node/members/members.h"
 #include "node/members/own_address.h"
 #include "node/members/recovery.h"
@@ -183,7 +184,7 @@ void node_init(struct node *n)
     n->admissions.host = n->catch_ups.host = n->changes.host = n->comeback.host = h;
     n->expiry.host = n->handover.host = n->keys.host = n->levels.host = n->lookups.host = h;
     n->promotion.host = n->copies.host = n->migration.host = h;
-    n->restart.host = h;
+    n->restart.host = n->keys.renewal.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
     n->pending_space.reports = n->orphan_review.reports = &n->inode_reports;
     n->orphan_review.host = h;
@@ -250,9 +251,10 @@ static void on_state(void *context, uint32_t seat, bool connected, const char *r
 {
     (void)reason;
     struct node *n = context;
+    n->host.peers[seat].host_keys = (struct peer_host_keys){0};
     if (connected) {
+        keys_send_to_peers(&n->host); /* first, so that it excludes the removed hosts in time */
         host_send_status(&n->host);
-        keys_send_to_peers(&n->host);
         copies_send(&n->host);
     } else {
         snapshots_on_gone(&n->snapshots, seat);
@@ -275,6 +277,7 @@ static int open_transport(struct node *n)
                                  .callbacks = {.context = n,
                                                .on_hello = hello_check,
                                                .on_unknown = hello_check_unknown,
+                                               .has_retired = hello_has_retired,
                                                .on_join = on_join,
                                                .on_state = on_state,
                                                .on_message = dispatch_message,
@@ -291,10 +294,15 @@ static int open_transport(struct node *n)
 static int open_edges(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    int rc = open_transport(n);
+    int rc = host_keys_open(h);
+    if (rc < 0) {
+        snprintf(error, error_size, "cannot write the file 'keys': %s", strerror(-rc));
+        return rc;
+    }
+    rc = open_transport(n);
     if (rc == 0)
         copies_begin(h);
-    if (rc == -ENOMEM && h->config.keys.count && !tls_check_works())
+    if (rc == -ENOMEM && credentials_are_encrypted(&h->config.keys) && !tls_check_works())
         snprintf(error, error_size, "cannot start: %s", TLS_CHECK_ADVICE);
     else if (rc < 0)
         snprintf(error, error_size, "cannot start: %s", strerror(-rc));

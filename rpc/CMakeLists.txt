@@ -1,2 +1,2 @@
-paxfs_module(rpc FOLDERS proof tcp LINKS base consensus ${MSGPACK} PkgConfig::UV PkgConfig::OPENSSL)
+paxfs_module(rpc FOLDERS proof tcp tls LINKS base consensus ${MSGPACK} PkgConfig::UV PkgConfig::OPENSSL)
 add_subdirectory(render)

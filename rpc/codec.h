@@ -15,6 +15,7 @@
 #include "rpc/frame.h"
 #include "rpc/keyring.h"
 #include "rpc/proof/proofs.h"
+#include "rpc/tls/key_list.h"
 
 enum peer_kind {
     PEER_HELLO,        /* first on every connection, both ways */
@@ -47,6 +48,7 @@ enum peer_kind {
     PEER_CHUNK_GET, /* a light member's request for file data */
     PEER_CHUNK,     /* one chunk of the reply, or a refusal */
     PEER_STUBS_GET, /* as PEER_SNAPSHOT_GET, for a light member; uses `snapshot_get` */
+    PEER_HOST_KEYS, /* the sender's public keys and those that it trusts, twice a second */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -123,6 +125,15 @@ struct peer_level {
     uint64_t life;
 };
 
+/* node/members/keys/host_keys.h */
+struct peer_host_keys {
+    uint64_t number; /* of the sender's newest key */
+    uint64_t wanted; /* every member is to have a key with this number; 0: no rotation */
+    bool is_stored;  /* `own` and `trusted` are on the sender's disk */
+    struct public_keys own;
+    struct key_list trusted;
+};
+
 /* The use of a host's mount since its daemon started. */
 struct peer_traffic {
     uint64_t uptime_ms; /* of that daemon; 0: not reported */
@@ -176,6 +187,7 @@ struct peer_join {
         former; /* the node id of a member that this host was, and can be no more; 0: it is new */
     uint32_t level; /* as in a hello */
     uint64_t capacity; /* bytes of files that its disk can hold; 0: unknown */
+    struct key_id key; /* of a new host, if its token names the members' keys */
 };
 
 struct joined_member {
@@ -188,7 +200,8 @@ struct joined_member {
 struct peer_joined {
     char refused[256];                         /* why not; "": it is a member */
     struct joined_member members[MEMBERS_MAX]; /* by seat */
-    struct keyring keys;                       /* of the cluster; none: it speaks plain text */
+    struct keyring keys;                       /* the shared ones, below LEVEL_HOST_KEYS */
+    struct key_list member_keys;               /* from that level on */
     bool is_arbiter;                           /* of the new member */
     bool is_light;                             /* of the new member */
 };
@@ -374,6 +387,7 @@ struct peer_message {
         struct peer_snapshot_data snapshot_data;
         struct peer_diff_get diff_get;
         struct keyring keys;
+        struct peer_host_keys host_keys;
         struct peer_record_get record_get;
         struct peer_record record;
         struct peer_examine examine;

@@ -49,29 +49,30 @@ static bool note_remote(struct connection *c, struct sockaddr_storage *a)
     return true;
 }
 
-/* Chooses the key for an outgoing connection: the newest, then an older one after each refusal. */
-static void choose_secret(const struct transport *t, uint32_t index, struct secret *out)
+/* Dials with the newest shared key, then after each refusal with an older one, or the own key. */
+static struct channel *dial_channel(const struct transport *t, uint32_t index)
 {
-    const struct keyring *r = &t->config.keys;
-    uint32_t back = t->peers[index].keys_refused % r->count;
-    secret_of_key(&r->keys[r->count - 1 - back], out);
+    const struct keyring *r = &t->config.keys.shared;
+    uint32_t back = t->peers[index].keys_refused % (r->count + (t->config.keys.own.number > 0));
+    if (back == r->count)
+        return channel_new_with_own_key(t->security);
+    struct secret secret;
+    secret_of_key(&r->keys[r->count - 1 - back], &secret);
+    return channel_new(t->security, &secret);
 }
 
 /* Starts TLS, unless the cluster uses plain text, and starts reading. Returns 0 or -errno. */
 static int start_connection(struct transport *t, struct connection *c)
 {
-    struct secret secret;
     if (t->security) {
         uint32_t index = c->probed ? seats_by_id(t, c->probed) : c->index;
         if (c->dialled && index == NOBODY) /* the probed member has just left */
             return -ENOENT;
-        if (c->dialled)
-            choose_secret(t, index, &secret);
-        c->channel = channel_new(t->security, c->dialled ? &secret : NULL);
+        c->channel = c->dialled ? dial_channel(t, index) : channel_new(t->security, NULL);
         if (!c->channel)
             return -ENOMEM;
-        c->may_be_plain =
-            !c->dialled && t->config.callbacks.on_outsider && t->config.outsider_keys.count == 0;
+        c->may_be_plain = !c->dialled && t->config.callbacks.on_outsider &&
+                          !credentials_are_encrypted(&t->config.outsider_keys);
     }
     return connection_start(c);
 }

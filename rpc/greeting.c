@@ -13,6 +13,10 @@
 static const char below_floor[] =
     "one of the two hosts has a paxfs that is too old for the other; upgrade the older one";
 
+static const char unlisted[] =
+    "the key of the refused host is not that member's, according to a member list that may be "
+    "outdated";
+
 static struct peer_seen seen_of(const struct transport *t, uint32_t index)
 {
     const struct transport_callbacks *cb = &t->config.callbacks;
@@ -87,6 +91,9 @@ static const char *judge(struct transport *t, const struct connection *c,
     if (t->self == NOBODY)
         return "the refusing host is not a member";
     uint32_t seat = seats_by_name(t, h->name);
+    if (!trust_is_host(t, c, seat, h->node_id))
+        return cb->has_retired && cb->has_retired(cb->context, h->node_id) ? transport_retired
+                                                                           : unlisted;
     if (h->level < LEVEL_FLOOR) {
         *index = seat == t->self ? NOBODY : seat;
         return judge_level(t, h, below_floor);
@@ -180,7 +187,7 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     }
     if (!c->dialled) {
         strangers_note(t, c, h->name, reason);
-        if (index == NOBODY && reason != transport_retired)
+        if (index == NOBODY && reason != transport_retired && reason != unlisted)
             strangers_note_foreigner(t, c);
         if (index != NOBODY && !t->peers[index].live) {
             t->peers[index].failure = PEER_REFUSED;

@@ -31,36 +31,42 @@ static int decode_take(struct frame *frame, struct peer_joined *answer)
     return rc;
 }
 
-/* Both sides prove that they know the secret: else the answer, which has the cluster's key, would
- * be anybody's. */
-static int seal(struct blocking *b, struct security *security, const struct secret *proof)
+/* How this host authenticates: with a shared secret, with its own key, or not at all. */
+struct proof {
+    const struct secret *secret;
+    const struct credentials *keys;
+};
+
+/* The member authenticates too: else the answer, which has the keys to trust, would be anybody's. */
+static int seal(struct blocking *b, struct security *security, struct proof proof)
 {
-    b->channel = security ? channel_new(security, proof) : NULL;
+    if (!security)
+        return -ENOMEM;
+    if (proof.keys)
+        security_set_keys(security, proof.keys);
+    b->channel =
+        proof.keys ? channel_new_with_own_key(security) : channel_new(security, proof.secret);
     return b->channel ? blocking_shake_hands(b) : -ENOMEM;
 }
 
-static int exchange(struct blocking *b, struct security *security, const struct secret *proof,
-                    const struct buffer *request, struct peer_joined *answer)
-{
-    struct frame *frame;
-    int rc = proof ? seal(b, security, proof) : 0;
-    if (rc == 0)
-        rc = blocking_send(b, request, -1);
-    if (rc == 0)
-        rc = blocking_receive(b, &frame);
-    return rc < 0 ? rc : decode_take(frame, answer);
-}
-
-/* A refused secret is an answer too, not an error. */
-static int ask(const char *address, const struct secret *proof, const struct buffer *request,
-               struct peer_joined *answer)
+/* A refused key is an answer too, not an error. */
+static int exchange(const char *address, struct proof proof, const struct buffer *request,
+                    struct peer_joined *answer)
 {
     struct blocking b;
+    struct frame *frame;
     int rc = blocking_dial(&b, address, "", ANSWER_NS);
     if (rc < 0)
         return rc;
-    struct security *security = proof ? security_new(NULL, NULL) : NULL;
-    rc = exchange(&b, security, proof, request, answer);
+    bool is_sealed = proof.secret || proof.keys;
+    struct security *security = is_sealed ? security_new(NULL, NULL) : NULL;
+    rc = is_sealed ? seal(&b, security, proof) : 0;
+    if (rc == 0)
+        rc = blocking_send(&b, request, -1);
+    if (rc == 0)
+        rc = blocking_receive(&b, &frame);
+    if (rc == 0)
+        rc = decode_take(frame, answer);
     if (rc < 0 && b.channel && channel_error(b.channel)) {
         *answer = (struct peer_joined){0};
         snprintf(answer->refused, sizeof answer->refused, "%s", channel_error(b.channel));
@@ -72,8 +78,8 @@ static int ask(const char *address, const struct secret *proof, const struct buf
     return rc;
 }
 
-int join_client_ask(const char *address, const struct secret *proof, const struct peer_join *join,
-                    struct peer_joined *answer)
+static int ask(const char *address, struct proof proof, const struct peer_join *join,
+               struct peer_joined *answer)
 {
     struct peer_message m = {.kind = PEER_JOIN, .join = *join};
     struct buffer request = {0};
@@ -85,24 +91,28 @@ int join_client_ask(const char *address, const struct secret *proof, const struc
     if (rc == 0)
         rc = frame_end(&request);
     if (rc == 0)
-        rc = ask(address, proof, &request, answer);
+        rc = exchange(address, proof, &request, answer);
     buffer_deinit(&request);
     return rc;
 }
 
-/* Tries the newest key first. While keys are replaced a member may know only an older one. */
-int join_client_ask_with_keys(const char *address, const struct keyring *keys,
+int join_client_ask(const char *address, const struct secret *proof, const struct peer_join *join,
+                    struct peer_joined *answer)
+{
+    return ask(address, (struct proof){.secret = proof}, join, answer);
+}
+
+/* Tries the newest shared key first, and the own key last. */
+int join_client_ask_with_keys(const char *address, const struct credentials *keys,
                               const struct peer_join *join, struct peer_joined *answer)
 {
-    struct secret proof;
-    if (keys->count == 0)
-        return join_client_ask(address, NULL, join, answer);
-    int rc = -ENOKEY;
-    for (uint32_t i = keys->count; i > 0; i--) {
-        secret_of_key(&keys->keys[i - 1], &proof);
-        rc = join_client_ask(address, &proof, join, answer);
-        if (rc < 0 || strcmp(answer->refused, CHANNEL_KEY_REJECTED) != 0)
-            break;
+    struct secret secret;
+    for (uint32_t i = keys->shared.count; i > 0; i--) {
+        secret_of_key(&keys->shared.keys[i - 1], &secret);
+        int rc = join_client_ask(address, &secret, join, answer);
+        bool is_last = i == 1 && keys->own.number == 0;
+        if (rc < 0 || is_last || strcmp(answer->refused, CHANNEL_KEY_REJECTED) != 0)
+            return rc;
     }
-    return rc;
+    return ask(address, (struct proof){.keys = keys->own.number ? keys : NULL}, join, answer);
 }

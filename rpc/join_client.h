@@ -21,8 +21,8 @@
  * that it does not know @proof; -errno: it did not. */
 int join_client_ask(const char *address, const struct secret *proof, const struct peer_join *join,
                     struct peer_joined *answer);
-/* Like join_client_ask(), for a holder of the cluster's @keys; none: it speaks plain text. */
-int join_client_ask_with_keys(const char *address, const struct keyring *keys,
+/* Like join_client_ask(), for a holder of @keys; none: it speaks plain text. */
+int join_client_ask_with_keys(const char *address, const struct credentials *keys,
                               const struct peer_join *join, struct peer_joined *answer);
 
 #endif

@@ -13,6 +13,7 @@ struct join_request {
     struct join_request *next;
     struct connection *connection; /* NULL: gone */
     bool is_by_token;
+    struct key_id key;
 };
 
 /* A refused host may not support the cluster's feature level. */
@@ -24,9 +25,10 @@ static void answer_on(const struct transport *t, struct connection *c,
     transport_part(c);
 }
 
-static bool is_by_token(const struct connection *c)
+static bool is_by_token(const struct transport *t, const struct connection *c,
+                        const struct peer_join *join)
 {
-    return c->channel && channel_trust(c->channel) != CHANNEL_MEMBER;
+    return !trust_is_node(t, c, join->node_id) && !trust_is_node(t, c, join->former);
 }
 
 /* NULL: it is for the node to say. */
@@ -39,7 +41,7 @@ static const char *judge(const struct transport *t, const struct connection *c,
         return transport_outdated;
     if (join->cluster_id != t->config.cluster_id)
         return "the host at this address belongs to a different cluster";
-    if (join->former && is_by_token(c))
+    if (join->former && c->channel && channel_trust(c->channel) == CHANNEL_INVITED)
         return "an invitation admits only a new host; rejoining requires the cluster key";
     if (t->self == NOBODY || !t->config.callbacks.on_join)
         return "this node does not accept join requests; try a different member";
@@ -61,7 +63,9 @@ void joining_on_join(struct transport *t, struct connection *c, const struct pee
         answer_on(t, c, &answer);
         return;
     }
-    *r = (struct join_request){.next = t->joins, .connection = c, .is_by_token = is_by_token(c)};
+    *r = (struct join_request){.next = t->joins, .connection = c, .is_by_token = is_by_token(t, c, join)};
+    if (c->channel)
+        r->key = *channel_peer_key(c->channel);
     t->joins = r;
     t->join_count++;
     c->state = CONNECTION_JOINING;
@@ -73,6 +77,11 @@ void joining_on_join(struct transport *t, struct connection *c, const struct pee
 bool transport_join_is_by_token(const struct join_request *r)
 {
     return r->is_by_token;
+}
+
+const struct key_id *transport_join_key(const struct join_request *r)
+{
+    return &r->key;
 }
 
 void transport_answer_join(struct transport *t, struct join_request *r,

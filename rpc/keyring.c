@@ -1,11 +1,11 @@
 #include "rpc/keyring.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "base/assert.h"
+#include "base/text/hex.h"
 
 int keyring_compare(const struct cluster_key *a, const struct cluster_key *b)
 {
@@ -85,19 +85,10 @@ bool keyring_is_valid(const struct keyring *r)
 
 void keyring_print_key(const struct cluster_key *key, char out[KEY_TEXT_SIZE])
 {
-    for (size_t i = 0; i < KEY_SIZE; i++)
-        snprintf(out + 2 * i, 3, "%02x", key->bytes[i]);
+    hex_write(key->bytes, KEY_SIZE, out);
 }
 
 int keyring_parse_key(const char *text, struct cluster_key *key)
 {
-    static const char digits[] = "0123456789abcdef";
-    if (strlen(text) != KEY_TEXT_SIZE - 1 || strspn(text, digits) != KEY_TEXT_SIZE - 1)
-        return -EINVAL;
-    for (size_t i = 0; i < KEY_SIZE; i++) {
-        long high = strchr(digits, text[2 * i]) - digits;
-        long low = strchr(digits, text[2 * i + 1]) - digits;
-        key->bytes[i] = (uint8_t)(high << 4 | low);
-    }
-    return 0;
+    return strlen(text) == KEY_TEXT_SIZE - 1 && hex_read(text, key->bytes, KEY_SIZE) ? 0 : -EINVAL;
 }

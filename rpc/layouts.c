@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 
 /* Initialisers leave out the members of a struct field that its kind does not use. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
@@ -48,6 +49,10 @@ static const struct field member_proof[] = {
 static const struct field key[] = {
     {U64, offsetof(struct cluster_key, number)},
     {OWN_BYTES, offsetof(struct cluster_key, bytes), KEY_SIZE},
+};
+static const struct field listed_keys[] = {
+    {NONZERO, offsetof(struct listed_keys, node)},
+    {OWN_BYTES, offsetof(struct listed_keys, keys), sizeof(struct public_keys)},
 };
 static const struct field member[] = {
     {NONZERO, offsetof(struct joined_member, node_id)},
@@ -279,6 +284,7 @@ static const struct field join[] = {
     {U64, AT(join.former)},
     {U32, AT(join.level), .may_be_missing = true},
     {U64, AT(join.capacity)},
+    {OWN_BYTES, AT(join.key), SIZE(join.key), .level = LEVEL_HOST_KEYS},
 };
 
 static const struct field joined[] = {
@@ -288,6 +294,9 @@ static const struct field joined[] = {
      ENTRIES(struct cluster_key, key)},
     {BOOL, AT(joined.is_arbiter), .may_be_missing = true},
     {BOOL, AT(joined.is_light)},
+    {U64, AT(joined.member_keys.version), .level = LEVEL_HOST_KEYS},
+    {ARRAY, AT(joined.member_keys.at), MEMBERS_MAX, AT(joined.member_keys.count),
+     ENTRIES(struct listed_keys, listed_keys), .level = LEVEL_HOST_KEYS},
 };
 
 static const struct field members[] = {
@@ -316,6 +325,16 @@ static const struct field diff_get[] = {
 
 static const struct field keys[] = {
     {ARRAY, AT(keys.keys), KEYS_MAX, AT(keys.count), ENTRIES(struct cluster_key, key)},
+};
+
+static const struct field host_keys[] = {
+    {NONZERO, AT(host_keys.number)},
+    {U64, AT(host_keys.wanted)},
+    {BOOL, AT(host_keys.is_stored)},
+    {OWN_BYTES, AT(host_keys.own), SIZE(host_keys.own)},
+    {U64, AT(host_keys.trusted.version)},
+    {ARRAY, AT(host_keys.trusted.at), MEMBERS_MAX, AT(host_keys.trusted.count),
+     ENTRIES(struct listed_keys, listed_keys)},
 };
 
 static const struct field record_get[] = {
@@ -602,6 +621,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_CHUNK_GET] = {"chunk_get", FIELDS(chunk_get), complete_chunk_get},
     [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
     [OWN + PEER_STUBS_GET] = {"stubs_get", FIELDS(snapshot_get)},
+    [OWN + PEER_HOST_KEYS] = {"host_keys", FIELDS(host_keys)},
 };
 
 const struct layout *layout_of(const struct peer_message *m)

@@ -27,6 +27,8 @@ static void send_to(const struct transport *t, struct peer *p, const struct peer
 
 void relaying_send(struct transport *t, uint32_t target, const struct outgoing *o)
 {
+    if (trust_is_excluded(t, target))
+        return;
     struct peer_message m = {.kind = PEER_RELAY,
                              .relay = {.origin = t->node_id, .target = t->peers[target].node_id}};
     m.relay.bytes = outgoing_frame(o, &m.relay.size);
@@ -61,7 +63,8 @@ void relaying_on_relay(struct transport *t, struct connection *c, struct peer_me
         return;
     }
     uint32_t member = seats_by_id(t, origin);
-    if (member == NOBODY) /* the relay has a different member list */
+    if (member == NOBODY ||
+        trust_is_excluded(t, member)) /* the relay has a different member list */
         return;
     int rc = codec_unwrap(t->decoder, m);
     if (rc == -ENOENT) /* see rpc/submitted.h */

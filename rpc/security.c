@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "rpc/tls/certificates.h"
 
 enum {
     RECORD_ALERT = 21,
@@ -21,15 +22,11 @@ enum { KIND_KEY = 'k' };                                        /* begins the ID
 
 static const char not_proved[] = "the peer failed to authenticate with the key";
 
-struct secrets {
-    uint32_t count;
-    struct secret keys[KEYS_MAX];
-};
-
 struct security {
     SSL_CTX *context;
     BIO_METHOD *memory;
-    struct secrets members, outsiders;
+    struct credentials members, outsiders;
+    struct key_pair presented; /* in the last handshake */
     security_find *find;
     void *find_context;
 };
@@ -38,6 +35,8 @@ struct channel {
     struct security *security;
     SSL *ssl;
     struct secret secret;      /* of the end that dials */
+    bool uses_secret;          /* the end that dials has offered one */
+    struct key_id peer_key;
     enum channel_trust proved; /* what the secret shows, once the handshake is over */
     bool is_ready, has_begun, was_refused, has_foreign_key;
     const uint8_t *in;
@@ -105,19 +104,21 @@ static int on_dial(SSL *ssl, const EVP_MD *hash, const uint8_t **id, size_t *id_
 {
     (void)hash; /* there is one cipher suite */
     struct channel *c = SSL_get_app_data(ssl);
+    *session = NULL;
+    if (!c->uses_secret)
+        return 1;
     *session = session_of(ssl, &c->secret);
     *id = c->secret.id;
     *id_size = SECRET_ID_SIZE;
     return *session != NULL;
 }
 
-static bool find_among(const struct secrets *s, const uint8_t *id, struct secret *out)
+static bool find_among(const struct keyring *r, const uint8_t *id, struct secret *out)
 {
-    for (uint32_t i = 0; i < s->count; i++) {
-        if (memcmp(s->keys[i].id, id, SECRET_ID_SIZE) == 0) {
-            *out = s->keys[i];
+    for (uint32_t i = 0; i < r->count; i++) {
+        secret_of_key(&r->keys[i], out);
+        if (memcmp(out->id, id, SECRET_ID_SIZE) == 0)
             return true;
-        }
     }
     return false;
 }
@@ -125,9 +126,9 @@ static bool find_among(const struct secrets *s, const uint8_t *id, struct secret
 static bool find_secret(struct channel *c, const uint8_t *id, struct secret *out)
 {
     struct security *s = c->security;
-    if (find_among(&s->members, id, out))
+    if (find_among(&s->members.shared, id, out))
         c->proved = CHANNEL_MEMBER;
-    else if (find_among(&s->outsiders, id, out))
+    else if (find_among(&s->outsiders.shared, id, out))
         c->proved = CHANNEL_OUTSIDER;
     else if (s->find && s->find(s->find_context, id, out))
         c->proved = CHANNEL_INVITED;
@@ -136,12 +137,13 @@ static bool find_secret(struct channel *c, const uint8_t *id, struct secret *out
     return true;
 }
 
-/* Without a session the handshake goes on as one with certificates, of which there are none. */
+/* Without a session the handshake fails, because on_requested() then presents no key. */
 static int on_dialled(SSL *ssl, const uint8_t *id, size_t id_size, SSL_SESSION **session)
 {
     struct secret secret;
     struct channel *c = SSL_get_app_data(ssl);
     *session = NULL;
+    c->uses_secret = true;
     if (id_size != SECRET_ID_SIZE || !find_secret(c, id, &secret)) {
         c->has_foreign_key = id_size == SECRET_ID_SIZE && id[0] == KIND_KEY;
         return 1;
@@ -149,6 +151,43 @@ static int on_dialled(SSL *ssl, const uint8_t *id, size_t id_size, SSL_SESSION *
     *session = session_of(ssl, &secret);
     OPENSSL_cleanse(&secret, sizeof secret);
     return *session != NULL;
+}
+
+/* Chooses the key of the end that was dialled. Without one, OpenSSL ends the handshake. */
+static int on_requested(SSL *ssl, void *context)
+{
+    (void)context;
+    struct channel *c = SSL_get_app_data(ssl);
+    struct security *s = c->security;
+    if (!SSL_is_server(ssl) || c->uses_secret)
+        return 1;
+    const struct own_key *key = certificates_find_requested(ssl, &s->members);
+    if (!key && (key = certificates_find_requested(ssl, &s->outsiders)))
+        c->proved = CHANNEL_OUTSIDER;
+    c->has_foreign_key = !key && SSL_get0_peer_CA_list(ssl);
+    return !key || certificates_present(ssl, key, &s->presented);
+}
+
+/* Takes the place of OpenSSL's check of a chain. OpenSSL still checks that the peer has the private
+ * key. An unlisted host may finish the handshake, to ask to join or to learn why it is refused. */
+static int on_certificate(X509_STORE_CTX *store, void *context)
+{
+    (void)context;
+    SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct channel *c = SSL_get_app_data(ssl);
+    const struct security *s = c->security;
+    bool is_accepted =
+        !c->uses_secret && key_pair_identify(X509_STORE_CTX_get0_cert(store), &c->peer_key);
+    if (c->proved == CHANNEL_OUTSIDER) {
+        is_accepted &= key_list_has(&s->outsiders.members, &c->peer_key);
+    } else {
+        bool is_member = key_list_has(&s->members.members, &c->peer_key);
+        c->proved = is_member ? CHANNEL_MEMBER : CHANNEL_UNLISTED;
+        is_accepted &= is_member || SSL_is_server(ssl);
+    }
+    if (!is_accepted)
+        X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
+    return is_accepted;
 }
 
 /* ---- memory in the place of a socket ---- */
@@ -205,9 +244,10 @@ static bool set_groups(SSL_CTX *context)
 
 static bool set_up(SSL_CTX *context)
 {
-    /* A server that answers without the secret would have to show a certificate, and none is
-     * trusted; see also settle(). */
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_cert_cb(context, on_requested, NULL);
+    SSL_CTX_set_cert_verify_callback(context, on_certificate, NULL);
+    SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_psk_use_session_callback(context, on_dial);
     SSL_CTX_set_psk_find_session_callback(context, on_dialled);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -215,7 +255,7 @@ static bool set_up(SSL_CTX *context)
     return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) &&
            SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) &&
            SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") &&
-           set_groups(context) && SSL_CTX_set_num_tickets(context, 0) &&
+           SSL_CTX_set1_sigalgs_list(context, "ECDSA+SHA256") && set_groups(context) && SSL_CTX_set_num_tickets(context, 0) &&
            SSL_CTX_set_session_id_context(context, session_use, sizeof session_use);
 }
 
@@ -241,25 +281,19 @@ void security_free(struct security *s)
         return;
     SSL_CTX_free(s->context);
     BIO_meth_free(s->memory);
+    key_pair_deinit(&s->presented);
     OPENSSL_cleanse(s, sizeof *s);
     free(s);
 }
 
-static void set_secrets(struct secrets *s, const struct keyring *keys)
+void security_set_keys(struct security *s, const struct credentials *keys)
 {
-    s->count = keys->count;
-    for (uint32_t i = 0; i < keys->count; i++)
-        secret_of_key(&keys->keys[i], &s->keys[i]);
+    s->members = *keys;
 }
 
-void security_set_keys(struct security *s, const struct keyring *keys)
+void security_set_outsider_keys(struct security *s, const struct credentials *keys)
 {
-    set_secrets(&s->members, keys);
-}
-
-void security_set_outsider_keys(struct security *s, const struct keyring *keys)
-{
-    set_secrets(&s->outsiders, keys);
+    s->outsiders = *keys;
 }
 
 /* ---- a channel ---- */
@@ -282,7 +316,7 @@ static int fail_by_openssl(struct channel *c)
         c->was_refused = true;
         return fail(c, CHANNEL_KEY_REJECTED);
     }
-    if (reason == SSL_R_BINDER_DOES_NOT_VERIFY)
+    if (reason == SSL_R_BINDER_DOES_NOT_VERIFY || reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
         return fail(c, not_proved);
     if (!is_dialler && !c->is_ready && c->proved == CHANNEL_STRANGER)
         return fail(c, "the peer has no key of this cluster: different cluster, expired "
@@ -292,12 +326,13 @@ static int fail_by_openssl(struct channel *c)
     return fail(c, c->text);
 }
 
-/* A peer that has not proved to know the secret is refused, whatever else the handshake allowed. */
+/* A peer that has proved neither the secret nor a key is refused, whatever the handshake allowed. */
 static int settle(struct channel *c)
 {
     if (c->is_ready || !SSL_is_init_finished(c->ssl))
         return 0;
-    if (!SSL_session_reused(c->ssl) || c->proved == CHANNEL_STRANGER)
+    bool has_proof = c->uses_secret ? SSL_session_reused(c->ssl) : key_id_is_set(&c->peer_key);
+    if (!has_proof || c->proved == CHANNEL_STRANGER)
         return fail(c, not_proved);
     c->is_ready = true;
     return 0;
@@ -314,7 +349,7 @@ static bool attach_memory(struct channel *c)
     return true;
 }
 
-struct channel *channel_new(struct security *s, const struct secret *secret)
+static struct channel *allocate(struct security *s)
 {
     struct channel *c = calloc(1, sizeof *c);
     if (!c)
@@ -327,16 +362,41 @@ struct channel *channel_new(struct security *s, const struct secret *secret)
         return NULL;
     }
     SSL_set_app_data(c->ssl, c);
-    if (!secret) {
-        SSL_set_accept_state(c->ssl);
-        return c;
-    }
-    c->secret = *secret;
-    c->proved = secret->id[0] == 'k' ? CHANNEL_MEMBER : CHANNEL_INVITED;
+    return c;
+}
+
+static void greet(struct channel *c)
+{
     SSL_set_connect_state(c->ssl);
     SSL_do_handshake(c->ssl); /* it greets, then waits; a failure shows at the first read */
     ERR_clear_error();
+}
+
+struct channel *channel_new(struct security *s, const struct secret *secret)
+{
+    struct channel *c = allocate(s);
+    if (c && secret) {
+        c->secret = *secret;
+        c->uses_secret = true;
+        c->proved = secret->id[0] == KIND_KEY ? CHANNEL_MEMBER : CHANNEL_INVITED;
+        greet(c);
+    } else if (c) {
+        SSL_set_accept_state(c->ssl);
+    }
     return c;
+}
+
+struct channel *channel_new_with_own_key(struct security *s)
+{
+    struct channel *c = allocate(s);
+    if (c && certificates_present(c->ssl, &s->members.own, &s->presented) &&
+        certificates_request(c->ssl, &s->members.members)) {
+        greet(c);
+        return c;
+    }
+    ERR_clear_error();
+    channel_free(c);
+    return NULL;
 }
 
 void channel_free(struct channel *c)
@@ -412,6 +472,16 @@ struct buffer *channel_out(struct channel *c)
 enum channel_trust channel_trust(const struct channel *c)
 {
     return c->is_ready ? c->proved : CHANNEL_STRANGER;
+}
+
+const struct key_id *channel_peer_key(const struct channel *c)
+{
+    return &c->peer_key;
+}
+
+void channel_set_peer_key(struct channel *c, const struct key_id *key)
+{
+    c->peer_key = *key;
 }
 
 const char *channel_error(const struct channel *c)

@@ -1,10 +1,11 @@
-/* rpc/security.h: TLS 1.3 between two ends that know one secret. Bytes in, bytes out: no sockets,
+/* rpc/security.h: TLS 1.3 between two ends that both authenticate. Bytes in, bytes out: no sockets,
  * no waiting. One thread.
  *
- * The secret is an external PSK (RFC 8446 §2.2), always with a fresh ECDHE exchange (psk_dhe_ke):
- * who learns a key later reads nothing that was recorded before. There are no certificates, session
- * tickets or early data: a recording that is played again authenticates nobody. A secret is the
- * cluster's key, or an invitation's, which is good for nothing but to ask to join.
+ * Each end presents its own key (rpc/tls/certificates.h). Founders, and a cluster below
+ * LEVEL_HOST_KEYS, instead share a secret, which is an external PSK (RFC 8446 §2.2): the cluster's
+ * key, or an invitation's, which is good for nothing but to ask to join. There is always a fresh
+ * ECDHE exchange, so who learns a key later reads nothing that was recorded before. There are no
+ * session tickets or early data: a recording that is played again authenticates nobody.
  *
  * Encryption makes small synced writes 7 % slower (bench/beside). A message of 4 KiB needs 9 us of
  * CPU time instead of 5 us (codec_bench).
@@ -17,7 +18,7 @@
 
 #include "consensus/state/membership.h"
 #include "rpc/frame.h"
-#include "rpc/keyring.h"
+#include "rpc/tls/credentials.h"
 
 enum {
     SECRET_ID_SIZE = 17,
@@ -45,16 +46,17 @@ typedef bool security_find(void *context, const uint8_t id[SECRET_ID_SIZE], stru
 /* @find may be NULL: nobody is invited. NULL: no memory. */
 struct security *security_new(security_find *find, void *context);
 void security_free(struct security *s);
-/* Let in whoever dials with one of @keys from now on; connections that are up stay. */
-void security_set_keys(struct security *s, const struct keyring *keys);
-/* Also complete the handshake with whoever has one of @keys, as CHANNEL_OUTSIDER. */
-void security_set_outsider_keys(struct security *s, const struct keyring *keys);
+/* The following handshakes use @keys; connections that are up stay. */
+void security_set_keys(struct security *s, const struct credentials *keys);
+/* Also complete the handshake with the hosts that @keys trust, as CHANNEL_OUTSIDER. */
+void security_set_outsider_keys(struct security *s, const struct credentials *keys);
 
 enum channel_trust {
     CHANNEL_STRANGER, /* nothing is proved yet */
     CHANNEL_INVITED,  /* it knows an invitation's secret */
-    CHANNEL_OUTSIDER, /* it knows another cluster's key, and is only told why it is refused */
-    CHANNEL_MEMBER,   /* it knows the cluster's key */
+    CHANNEL_UNLISTED, /* it has a key that is no member's, such as that of a token */
+    CHANNEL_OUTSIDER, /* it has a key of another cluster, and is only told why it is refused */
+    CHANNEL_MEMBER,   /* it has the key of a member, or the shared key */
 };
 
 struct channel;
@@ -62,6 +64,8 @@ struct channel;
 /* The end that dials, and proves that it knows @secret, or, with NULL, the one that was dialled.
  * NULL: no memory. */
 struct channel *channel_new(struct security *s, const struct secret *secret);
+/* The end that dials with the own key, and accepts only a member's. NULL: no memory. */
+struct channel *channel_new_with_own_key(struct security *s);
 void channel_free(struct channel *c);
 /* @bytes came from the socket: borrowed until channel_read() has returned 0. */
 void channel_feed(struct channel *c, const void *bytes, size_t size);
@@ -76,14 +80,16 @@ int channel_write(struct channel *c, const void *bytes, size_t size);
 /* Bytes for the socket; their sender sets the size to 0, or takes the buffer. */
 struct buffer *channel_out(struct channel *c);
 enum channel_trust channel_trust(const struct channel *c);
+/* The key that the other end has proved; not set if both have proved a shared secret. */
+const struct key_id *channel_peer_key(const struct channel *c);
+void channel_set_peer_key(struct channel *c, const struct key_id *key);
 /* Why the channel has ended, as a person reads it; NULL: it has not. */
 const char *channel_error(const struct channel *c);
 /* Are these first bytes of a connection, two at least, those of TLS? */
 bool channel_is_greeting(const uint8_t *bytes);
 /* Has the other end refused the secret, rather than gone away? Another secret may do. */
 bool channel_was_refused(const struct channel *c);
-/* Returns true if the dialling end has named an unknown cluster key, as opposed to an invitation.
- */
+/* Returns true if the dialling end has named only keys of another cluster, and no invitation. */
 bool channel_has_foreign_key(const struct channel *c);
 
 #endif

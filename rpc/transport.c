@@ -178,7 +178,7 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
     }
     bool is_outsider =
         t->security && (!c->channel || channel_trust(c->channel) == CHANNEL_OUTSIDER);
-    if (!is_outsider && !c->dialled)
+    if (!c->dialled && (!t->security || (c->channel && channel_trust(c->channel) == CHANNEL_MEMBER)))
         dial_back_on_first_message(t, m);
     if (is_outsider)
         greeting_on_outsider(t, c, m);
@@ -215,6 +215,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_SNAPSHOT_DATA:
     case PEER_DIFF_GET:
     case PEER_KEYS:
+    case PEER_HOST_KEYS:
     case PEER_RECORD_GET:
     case PEER_RECORD:
     case PEER_CHUNK_GET:
@@ -540,7 +541,7 @@ static int allocate(struct transport *t)
     if (t->decoder)
         decoder_set_submitted(t->decoder, &t->submitted);
     t->scratch = malloc(SCRATCH_SIZE);
-    if (t->config.keys.count) {
+    if (credentials_are_encrypted(&t->config.keys)) {
         t->security =
             security_new(t->config.callbacks.find_invitation, t->config.callbacks.context);
         if (!t->security)
@@ -565,13 +566,6 @@ int transport_listen(struct transport *t, const char *address)
 {
     ASSERT(!t->closing);
     return t->listener && strcmp(address, t->config.listen) == 0 ? 0 : dialling_listen(t, address);
-}
-
-void transport_set_keys(struct transport *t, const struct keyring *keys)
-{
-    ASSERT(t->security && keys->count > 0);
-    t->config.keys = *keys;
-    security_set_keys(t->security, keys);
 }
 
 static void start(struct transport *t)

@@ -10,9 +10,9 @@
  * PEER_IDLE_NS is dropped and dialled anew. Connections that have not said hello are bounded in
  * number and time.
  *
- * All of it is encrypted, and only who knows a key of the cluster is heard (rpc/security.h), unless
- * the cluster was made to speak plain text. One dials with the newest key one has; refused, with
- * the one before, for the other side may not have heard of the new one yet.
+ * All of it is encrypted, and a node is heard only if it has proved its key (rpc/security.h), unless
+ * the cluster was made to speak plain text. A host that still has shared keys dials with the newest
+ * one; refused, with the one before, and at last with its own key.
  *
  * A connection belongs to a member: a name and a node id. Where callbacks and masks name a seat, it
  * is the member's at that moment. On the wire there are node ids alone.
@@ -57,6 +57,8 @@ struct transport_callbacks {
     /* A peer of this cluster said hello whose name is no member's here. Returns why it is refused:
      * whether it has retired, or is not known yet. NULL: the usual reason. */
     const char *(*on_unknown)(void *context, const struct peer_hello *hello);
+    /* Returns true if @node_id has left for good, to tell a peer whose key is unknown. May be NULL. */
+    bool (*has_retired)(void *context, uint64_t node_id);
     /* A host wants to join; @r is answered with transport_answer_join(), perhaps later. NULL: joins
      * are refused. */
     void (*on_join)(void *context, struct join_request *r, const struct peer_join *join);
@@ -86,6 +88,7 @@ struct transport_member {
     char name[MEMBER_NAME_MAX + 1]; /* "": the seat is free */
     char address[ADDRESS_MAX + 1];  /* "IP:PORT"; "": it is not dialled */
     bool is_light;
+    uint64_t former_id; /* the node ID under which the host's keys are listed, if it is another */
 };
 
 struct transport_config {
@@ -93,8 +96,8 @@ struct transport_config {
     struct transport_member members[MEMBERS_MAX]; /* by seat: every index here is one */
     char listen[ADDRESS_MAX + 1]; /* where to listen, and what to dial from; "": the own address */
     uint64_t cluster_id;
-    struct keyring keys; /* none: plain text; that does not change later */
-    struct keyring outsider_keys; /* for on_outsider; none: those peers speak plain text */
+    struct credentials keys; /* none: plain text; that does not change later */
+    struct credentials outsider_keys; /* for on_outsider; none: those peers speak plain text */
     bool is_silent;      /* neither listens nor dials until transport_listen() succeeds */
     bool runs_proofs;    /* tests the links, and exchanges the results (rpc/proof/) */
     struct transport_callbacks callbacks;
@@ -125,11 +128,14 @@ struct dial_back {
     uint64_t asked_ns; /* when a member first received the request; 0: none has */
 };
 const struct dial_back *transport_dial_back(const struct transport *t);
-/* Replace the keys, by at least one: for connections from now on. Not if there were none. */
-void transport_set_keys(struct transport *t, const struct keyring *keys);
-/* Returns true if the sender of @r has proved only an invitation's secret. Without encryption, a
- * sender has nothing to prove. */
+/* Replace the keys; not if there were none. The connections of members whose own keys are no longer
+ * listed end, and on_state is told from inside. */
+void transport_set_keys(struct transport *t, const struct credentials *keys);
+/* Returns true unless the sender of @r has proved to be the member that it names. Without
+ * encryption, a sender has nothing to prove. */
 bool transport_join_is_by_token(const struct join_request *r);
+/* The key that the sender of @r has proved; not set if it has proved a shared secret. */
+const struct key_id *transport_join_key(const struct join_request *r);
 /* Answer and forget @r; harmless when the asking host has hung up. Once transport_close() is called
  * all requests are gone. */
 void transport_answer_join(struct transport *t, struct join_request *r,

@@ -198,6 +198,17 @@ bool seats_dials(const struct transport *t, uint32_t index);
 /* The mask of the members whose ids are in @alive. */
 uint32_t seats_mask(const struct transport *t, const struct peer_alive *alive);
 
+/* ---- tls/trust.c: whose connection it is ---- */
+
+/* Returns true if the other end of @c has proved a key of @node, or the shared key. */
+bool trust_is_node(const struct transport *t, const struct connection *c, uint64_t node);
+/* Also accepts the key of the member in seat @index, which may be NOBODY, because its host can have
+ * rejoined as @node. */
+bool trust_is_host(const struct transport *t, const struct connection *c, uint32_t index,
+                   uint64_t node);
+/* Returns true if another member has reported the one in seat @index as removed. */
+bool trust_is_excluded(const struct transport *t, uint32_t index);
+
 /* ---- greeting.c: hello and refuse ---- */
 
 void greeting_send(struct transport *t, struct connection *c);

@@ -7,7 +7,7 @@
  *               is nobody any more, see node/members/comeback.h); for each member known at first
  *               member=NAME=ADDR (none: a join that is not finished), and of the others
  *               pin=NAME=ID, their node ids
- *   keys        the cluster's (state/keyfile.h)
+ *   keys, keys.own  its secrets, and the keys that it trusts (state/keyfile.h)
  *   local-address  where a host behind address translation listens; `listen` is then only the
  *               address that the others dial
  *   names       members that a person called by a host name (state/names.h)
@@ -58,7 +58,7 @@
 #include "base/limits.h"
 #include "consensus/state/membership.h"
 #include "state/choice.h"
-#include "rpc/keyring.h"
+#include "rpc/tls/credentials.h"
 
 struct peer_joined; /* rpc/codec.h */
 
@@ -85,7 +85,7 @@ struct config {
      * was begun, the index is the same on every host. */
     uint32_t self, member_count;
     struct config_member members[MEMBERS_MAX];
-    struct keyring keys; /* none: the cluster speaks plain text */
+    struct credentials keys; /* none: the cluster speaks plain text */
     bool asks_majority;  /* for each read, rather than rely on a lease */
     enum choice durable; /* for config_init(): of the cluster that begins; none: as new ones are */
 };

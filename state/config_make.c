@@ -214,10 +214,12 @@ int config_begin_join(const char *dir, const char *name, const char *listen, uin
 void config_note_members(struct config *c, const struct peer_joined *joined)
 {
     c->member_count = 0;
-    c->keys = joined->keys;
+    c->keys.shared = joined->keys;
+    if (joined->member_keys.count > 0)
+        c->keys.members = joined->member_keys;
     c->is_arbiter = joined->is_arbiter;
     c->is_light = joined->is_light;
-    c->level = MAX(c->level, LEVEL_FLOOR);
+    c->level = MAX(c->level, joined->member_keys.count > 0 ? LEVEL_HOST_KEYS : LEVEL_FLOOR);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (joined->members[i].node_id == 0)
             continue;
@@ -257,7 +259,7 @@ int config_renew(struct config *c, const char *name, const char *listen, char *e
     if (rc == 0)
         rc = config_random_id(&renewed.node_id);
     if (rc == 0)
-        rc = keyring_renew(&renewed.keys);
+        rc = keyring_renew(&renewed.keys.shared);
     if (rc < 0)
         return config_complain(&to, rc, "cannot get random bytes from the kernel: %s",
                                strerror(-rc));

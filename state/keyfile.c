@@ -9,13 +9,16 @@
 
 #include "base/assert.h"
 #include "base/note.h"
+#include "state/tls_check.h"
 
 enum { FILE_SIZE_MAX = KEYFILE_SIZE_MAX };
 
 static const char head[] = "version=1\n";
 static const char plain[] = "version=1\nplain_text=1\n";
 
-int keyfile_write(const char *state_dir, const struct keyring *r)
+static const char own_name[] = "keys.own";
+
+static int write_shared(const char *state_dir, const struct keyring *r)
 {
     char text[FILE_SIZE_MAX], key[KEY_TEXT_SIZE];
     size_t size = (size_t)snprintf(text, sizeof text, "%s", r->count ? head : plain);
@@ -29,6 +32,25 @@ int keyfile_write(const char *state_dir, const struct keyring *r)
     OPENSSL_cleanse(text, sizeof text);
     OPENSSL_cleanse(key, sizeof key);
     return rc;
+}
+
+static int write_own(const char *state_dir, const char *name, const struct credentials *c)
+{
+    char text[FILE_SIZE_MAX];
+    host_keyfile_format(c, text);
+    int rc = note_write(state_dir, name, text);
+    OPENSSL_cleanse(text, sizeof text);
+    return rc;
+}
+
+int keyfile_write(const char *state_dir, const struct credentials *c)
+{
+    if (c->own.number > 0 && c->shared.count == 0) {
+        int rc = write_own(state_dir, "keys", c);
+        return rc < 0 ? rc : note_remove(state_dir, own_name);
+    }
+    int rc = c->own.number ? write_own(state_dir, own_name, c) : note_remove(state_dir, own_name);
+    return rc < 0 ? rc : write_shared(state_dir, &c->shared);
 }
 
 /* key=NUMBER:KEY and the end of the line. The rest, or NULL. */
@@ -65,9 +87,11 @@ static int parse_file(const char *text, struct keyring *r)
     return r->count > 0 && keyring_is_valid(r) ? 0 : -EINVAL;
 }
 
-int keyfile_parse_file(const char *text, struct keyring *r)
+int keyfile_parse_file(const char *text, struct credentials *c)
 {
-    return parse_file(text, r);
+    *c = (struct credentials){0};
+    return strncmp(text, head, sizeof head - 1) == 0 ? parse_file(text, &c->shared)
+                                                     : host_keyfile_parse(text, c);
 }
 
 int keyfile_parse(const char *text, struct keyring *r)
@@ -79,17 +103,33 @@ int keyfile_parse(const char *text, struct keyring *r)
     return rc == 0 && r->count == 0 ? -EINVAL : rc;
 }
 
-int keyfile_read(const char *state_dir, struct keyring *r, char *error, size_t error_size)
+static int read_with(const char *state_dir, const char *name,
+                     int (*parse)(const char *text, struct credentials *c), struct credentials *c)
 {
     char text[FILE_SIZE_MAX];
-    int rc = note_read(state_dir, "keys", text, sizeof text);
-    if (rc == 0 && parse_file(text, r) < 0)
-        rc = -EBADMSG;
+    int rc = note_read(state_dir, name, text, sizeof text);
+    if (rc == 0)
+        rc = parse(text, c);
     OPENSSL_cleanse(text, sizeof text);
-    if (rc < 0)
+    return rc == -EINVAL ? -EBADMSG : rc;
+}
+
+int keyfile_read(const char *state_dir, struct credentials *c, char *error, size_t error_size)
+{
+    const char *name = "keys";
+    int rc = read_with(state_dir, name, keyfile_parse_file, c);
+    if (rc == 0 && c->shared.count > 0) {
+        name = own_name;
+        rc = read_with(state_dir, name, host_keyfile_parse, c);
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    if (rc == -ENOMEM)
+        snprintf(error, error_size, "%s", TLS_CHECK_ADVICE);
+    else if (rc < 0)
         snprintf(error, error_size,
-                 "%s/keys: %s; this host cannot connect without the cluster key. Copy the file "
-                 "from another host of the cluster",
-                 state_dir, rc == -EBADMSG ? "damaged" : strerror(-rc));
+                 "%s/%s: %s; this host cannot connect without its key. Restore the file, or move "
+                 "the state directory aside and run on a member: paxfs member replace NAME NAME. If "
+                 "no other host has the files, run: paxfs recover --force-new-cluster",
+                 state_dir, name, rc == -EBADMSG ? "damaged" : strerror(-rc));
     return rc;
 }

@@ -4,13 +4,13 @@
  *
  *   cluster_id=16 hexadecimal digits
  *   recovered=the time of the recovery, in milliseconds since 1970
- *   the lines of that cluster's STATE/keys */
+ *   the lines of its STATE/keys in that cluster */
 #ifndef STATE_PREDECESSOR_H
 #define STATE_PREDECESSOR_H
 
 #include <stdint.h>
 
-#include "rpc/keyring.h"
+#include "rpc/tls/credentials.h"
 
 /* The time of a recovery whose clock was behind the cluster's last known slot. No slot is later, so
  * the changes that the survivor missed cannot pass for work after the recovery. */
@@ -19,7 +19,7 @@
 struct predecessor_cluster {
     uint64_t cluster_id; /* 0: there is none */
     uint64_t recovered_ms;
-    struct keyring keys; /* none: it uses plain text */
+    struct credentials keys; /* none: it uses plain text */
 };
 
 /* Records the present keys of @state_dir as those of @cluster_id. Does nothing if they cannot be

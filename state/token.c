@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
+#include "base/text/hex.h"
 #include "state/config.h"
 
 enum { CHECK_SIZE = 16 /* of "check-01234567" */ };
@@ -16,16 +17,28 @@ static const char prefix[] = "paxfs-join-1:";
 static const char prefix_plain[] = "paxfs-join-1-plain-text:";
 static const char prefix_any[] = "paxfs-join-1";
 static const char check_begin[] = "check-";
-static const char hex_digits[] = "0123456789abcdef";
+static const char keys_begin[] = "keys-";
+
+static size_t format_keys(const struct token *t, char *out)
+{
+    char *to = stpcpy(out, keys_begin);
+    for (uint32_t i = 0; i < t->key_count; i++) {
+        to = stpcpy(to, i ? "." : "");
+        to += strlen(hex_write(t->keys[i].bytes, KEY_ID_SIZE, to));
+    }
+    return (size_t)(stpcpy(to, ":") - out);
+}
 
 /* The word with @check before its addresses. */
 static size_t format(const struct token *t, const char *check, char out[TOKEN_SIZE_MAX])
 {
     size_t size = (size_t)snprintf(out, TOKEN_SIZE_MAX, "%s%016" PRIx64 ":",
                                    t->plain_text ? prefix_plain : prefix, t->cluster_id);
-    for (size_t i = 0; i < SECRET_SIZE; i++)
-        size += (size_t)snprintf(out + size, TOKEN_SIZE_MAX - size, "%02x", t->secret[i]);
-    size += (size_t)snprintf(out + size, TOKEN_SIZE_MAX - size, ":%s:%s", t->name, check);
+    size += strlen(hex_write(t->secret, SECRET_SIZE, out + size));
+    size += (size_t)snprintf(out + size, TOKEN_SIZE_MAX - size, ":%s:", t->name);
+    if (t->has_keys)
+        size += format_keys(t, out + size);
+    size += (size_t)snprintf(out + size, TOKEN_SIZE_MAX - size, "%s", check);
     for (uint32_t i = 0; i < t->address_count && i < MEMBERS_MAX - 1; i++)
         size += (size_t)snprintf(out + size, TOKEN_SIZE_MAX - size, "%s%s", i ? "," : "",
                                  t->addresses[i]);
@@ -49,16 +62,19 @@ void token_format(const struct token *t, char out[TOKEN_SIZE_MAX])
     format(t, with_comma, out);
 }
 
-static bool parse_hex(const char *text, uint8_t *out, size_t count)
+/* The keys, if they are there. The rest, or NULL. */
+static const char *parse_keys(const char *text, struct token *t)
 {
-    for (size_t i = 0; i < count; i++) {
-        const char *high = text[2 * i] ? strchr(hex_digits, text[2 * i]) : NULL;
-        const char *low = high && text[2 * i + 1] ? strchr(hex_digits, text[2 * i + 1]) : NULL;
-        if (!low)
-            return false;
-        out[i] = (uint8_t)((high - hex_digits) << 4 | (low - hex_digits));
+    t->has_keys = strncmp(text, keys_begin, sizeof keys_begin - 1) == 0;
+    if (!t->has_keys)
+        return text;
+    text += sizeof keys_begin - 1;
+    while (text && *text != ':') {
+        if (t->key_count == MEMBERS_MAX || (t->key_count > 0 && *text++ != '.'))
+            return NULL;
+        text = hex_read(text, t->keys[t->key_count++].bytes, KEY_ID_SIZE);
     }
-    return true;
+    return text && (t->key_count == 0) == t->plain_text ? text + 1 : NULL;
 }
 
 /* Copy what comes before one of @ends, which must not be nothing. The rest, or NULL. */
@@ -124,13 +140,14 @@ int token_parse(const char *given, struct token *t)
     if (!t->plain_text && strncmp(text, prefix, sizeof prefix - 1) != 0)
         return -EBADMSG;
     text = strchr(text, ':') + 1;
-    if (!parse_hex(text, id, sizeof id) || text[16] != ':')
+    if (!hex_read(text, id, sizeof id) || text[16] != ':')
         return -EBADMSG;
     for (size_t i = 0; i < sizeof id; i++)
         t->cluster_id = t->cluster_id << 8 | id[i];
     text += 17;
-    if (!parse_hex(text, t->secret, SECRET_SIZE) || text[2 * SECRET_SIZE] != ':')
+    if (!hex_read(text, t->secret, SECRET_SIZE) || text[2 * SECRET_SIZE] != ':')
         return -EBADMSG;
     text = take(text + 2 * SECRET_SIZE + 1, ":,", t->name, sizeof t->name);
-    return text && *text == ':' && parse_addresses(text + 1, t) ? 0 : -EBADMSG;
+    text = text && *text == ':' ? parse_keys(text + 1, t) : NULL;
+    return text && parse_addresses(text, t) ? 0 : -EBADMSG;
 }

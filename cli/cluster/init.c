@@ -228,13 +228,16 @@ static int find_key(const struct arguments *a, struct keyring *keys, char *error
 static bool is_begun(const struct arguments *a, const struct config *former, struct config *c)
 {
     char error[ADVICE_SIZE];
-    struct keyring given = {0}, keys;
+    struct keyring given = {0};
+    struct credentials keys;
     if (former->has_joined || config_cluster_id(former) != c->cluster_id ||
         strcmp(former->name, c->name) != 0 ||
         keyfile_read(a->state, &keys, error, sizeof(error)) < 0 ||
-        (keys.count == 0) != a->plain_text)
+        credentials_are_encrypted(&keys) == a->plain_text)
         return false;
-    if (a->has_key && (keyfile_parse(a->key, &given) < 0 || !keyring_has(&keys, &given.keys[0])))
+    bool has_formed = keys.shared.count == 0; /* and has erased the founders' key */
+    if (a->has_key && (keyfile_parse(a->key, &given) < 0 ||
+                       !(has_formed || keyring_has(&keys.shared, &given.keys[0]))))
         return false;
     c->keys = keys;
     memcpy(c->members[c->self].address, former->listen, sizeof(former->listen));
@@ -274,7 +277,7 @@ static void print_others(const struct arguments *a, const struct config *c)
 {
     char key[KEY_TEXT_SIZE];
     if (!a->plain_text)
-        keyring_print_key(&c->keys.keys[c->keys.count - 1], key);
+        keyring_print_key(&c->keys.shared.keys[c->keys.shared.count - 1], key);
     printf("on the other hosts run:\n\n");
     for (uint32_t i = 0; i < c->member_count; i++) {
         if (i == c->self)
@@ -288,8 +291,8 @@ static void print_others(const struct arguments *a, const struct config *c)
                a->plain_text ? "--insecure-plain-text" : "--key ", a->plain_text ? "" : key);
     }
     if (!a->plain_text)
-        printf("\nKeep the key secret: it gives read and write access to all files. It is stored "
-               "in the file `keys` in each state directory.\n");
+        printf("\nKeep the key secret: until the cluster has formed, it gives read and write access "
+               "to all files.\n");
     printf("\n");
 }
 
@@ -311,8 +314,8 @@ static int invite(const char *name)
     return 0;
 }
 
-/* Invites as many hosts as make three with this one: then one may be lost. Run again, it prints the
- * same lines, but for hosts that have joined. */
+/* Invites as many hosts as make three with this one: then one may be lost. Run again, it prints
+ * lines for the hosts that have not joined. */
 static int invite_others(void)
 {
     struct admin_response response;
@@ -462,7 +465,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (!is_begun)
         print_durable(c);
     puts(alerts_describe(state).text);
-    if (c->member_count > 1 && !a->has_key)
+    if (c->member_count > 1 && !a->has_key && (a->plain_text || c->keys.shared.count > 0))
         print_others(a, c);
     if (a->starts)
         return;
@@ -525,7 +528,7 @@ static int make(const struct arguments *a, const struct config *former, struct c
         rc = -EEXIST;
     }
     if (rc == 0 && !*goes_on)
-        rc = find_key(a, &c->keys, error, sizeof(error));
+        rc = find_key(a, &c->keys.shared, error, sizeof(error));
     if (rc == 0 && a->durable)
         c->durable = choice_parse(a->durable);
     if (rc == 0 && !*goes_on)
@@ -565,11 +568,12 @@ static bool lists_own_cluster(const char *list, const struct config *c,
 static bool is_member_already(const struct arguments *a, struct config *c)
 {
     struct membership known;
-    struct keyring keys, given = {0};
+    struct credentials keys;
+    struct keyring given = {0};
     char text[ADVICE_SIZE], listen[ADDRESS_MAX + 1];
     if (!a->cluster || !(a->has_key ? keyfile_parse(a->key, &given) == 0 : a->plain_text) ||
         config_load(a->state, c, text, sizeof text) < 0 || strcmp(c->name, a->name) != 0 ||
-        keyfile_read(a->state, &keys, text, sizeof text) < 0 || (keys.count == 0) != a->plain_text)
+        keyfile_read(a->state, &keys, text, sizeof text) < 0 || credentials_are_encrypted(&keys) == a->plain_text)
         return false;
     known_read(a->state, &known);
     if (membership_seat(&known, c->node_id) == MEMBERS_MAX ||

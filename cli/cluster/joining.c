@@ -12,6 +12,7 @@
 #include "mount-helper/daemon.h"
 #include "base/text/advice.h"
 #include "state/config.h"
+#include "cli/common/invited.h"
 #include "state/keyfile.h"
 #include "state/known.h"
 #include "state/tls_check.h"
@@ -20,15 +21,13 @@
 
 enum { REASON_SIZE = 384 };
 
-/* A host that has finished its join proves the cluster key, because its token is used up. */
+/* A host that has finished its join proves its stored key, because its token is used up. */
 static int ask_one(const char *address, const struct token *token, const struct config *c,
                    const struct peer_join *join, struct peer_joined *joined)
 {
-    struct secret proof;
     if (c->member_count > 0)
         return join_client_ask_with_keys(address, &c->keys, join, joined);
-    secret_of_invitation(token->secret, &proof);
-    return join_client_ask(address, token->plain_text ? NULL : &proof, join, joined);
+    return invited_ask(address, token, &c->keys.own, join, joined);
 }
 
 /* Returns true if the cluster no longer accepts the state directory of this host. */
@@ -129,8 +128,10 @@ static int ask_in(const struct token *token, const struct config *c, uint64_t ca
                   struct peer_joined *joined, char reason[REASON_SIZE])
 {
     struct peer_join join = {
-        .cluster_id = token->cluster_id, .node_id = c->node_id, .capacity = capacity};
-    memcpy(join.secret, token->secret, SECRET_SIZE);
+        .cluster_id = token->cluster_id, .node_id = c->node_id, .capacity = capacity, .key = c->keys.own.id};
+    int rc = invited_identify(token, &join);
+    if (rc < 0)
+        return rc;
     memcpy(join.name, token->name, sizeof join.name);
     memcpy(join.address, c->listen, sizeof join.address);
     return ask_everyone(token, c, &join, joined, reason);
@@ -197,6 +198,23 @@ static int read_keys(const char *state_dir, struct config *c)
     return rc;
 }
 
+/* The cluster may admit this key even if its reply is lost, so it is stored first, and kept. */
+static int make_own_key(const char *state_dir, const struct token *token, struct config *c)
+{
+    char error[ADVICE_SIZE];
+    if (token->key_count == 0 ||
+        (keyfile_read(state_dir, &c->keys, error, sizeof error) == 0 && c->keys.own.number > 0))
+        return 0;
+    c->keys = (struct credentials){0};
+    int rc = credentials_make_key(1, &c->keys.own);
+    if (rc < 0)
+        complain("join: %s", TLS_CHECK_ADVICE);
+    else if ((rc = keyfile_write(state_dir, &c->keys)) < 0)
+        complain("join: cannot write %s/keys: %s; free some space, then try again", state_dir,
+                 strerror(-rc));
+    return rc;
+}
+
 /* The earlier join stands unless the cluster says otherwise, so an outage is no failure. */
 static int confirm_running(const char *state_dir, const struct token *token, struct config *c)
 {
@@ -230,7 +248,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
         return rc;
     }
     bool is_repeated = c.member_count > 0;
-    rc = is_repeated ? read_keys(state_dir, &c) : 0;
+    rc = is_repeated ? read_keys(state_dir, &c) : make_own_key(state_dir, token, &c);
     if (rc == 0)
         rc = endpoint_save("join", state_dir, &c, e);
     if (rc < 0)
@@ -245,7 +263,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
     if (rc < 0 || (is_repeated && moving_has_run(state_dir)))
         return rc;
     if (is_repeated) /* the members rely on the keys that this host has reported (rpc/keyring.h) */
-        joined.keys = c.keys;
+        joined.keys = c.keys.shared;
     config_note_members(&c, &joined);
     rc = config_finish_join(state_dir, &c);
     if (rc < 0)

@@ -1,6 +1,4 @@
-/* cli/cluster/keys.c: `paxfs keys`: a new key in the place of the one the hosts prove
- * to know.
- */
+/* cli/cluster/keys.c: `paxfs keys`: new keys for the hosts. */
 #include "cli/common/commands.h"
 
 #include <errno.h>
@@ -18,29 +16,34 @@
 
 static const char usage[] =
     "usage: paxfs keys rotate [--state DIR|MNT]\n"
-    "Generate a new cluster key and distribute it to all members, without interrupting service.\n"
-    "Run it after removing an untrusted host. It succeeds when all previous keys are revoked,\n"
-    "which needs every member. If a member is down, the command fails; run it again when that\n"
-    "member has returned or has been removed.\n";
+    "Give every member a new key, without interrupting service. Run it if a copy of a member's\n"
+    "disk may have leaked. It succeeds when all previous keys are revoked, which needs every\n"
+    "member. If a member is down, the command fails; run it again when that member has returned\n"
+    "or has been removed.\n";
 
 static int report(const char *state_dir, const msgpack_object *result)
 {
     char missing[1024];
     uint64_t number = admin_get_u64(result, "number", 0);
     admin_get_text(result, "missing", missing, sizeof missing, "");
+    bool is_per_host = admin_get_bool(result, "per_host", false);
     if (missing[0]) {
-        complain("keys rotate: key %" PRIu64 " is in use, but the previous key stays valid, "
-                 "because the change has not finished on %s. A majority is not enough: run this "
+        complain("keys rotate: %s, because the change has not finished on %s. A majority is not enough: run this "
                  "command again when all members are up. %s",
-                 number, missing,
+                 is_per_host ? "previous keys stay valid"
+                             : FORMATTED("key %" PRIu64 " is in use, but the previous key stays valid", number),
+                 missing,
                  asking_lacks_quorum(state_dir)
                      ? FORMATTED("This host also has no quorum; see %s", COMMAND("status"))
                      : FORMATTED("If a host will not return, first run: %s",
                                  COMMAND("member remove NAME")));
         return EXIT_FAILED;
     }
-    printf("key %" PRIu64 " is in use, and all members have it; all previous keys are revoked\n",
-           number);
+    if (is_per_host)
+        printf("every member has a new key, number %" PRIu64, number);
+    else
+        printf("key %" PRIu64 " is in use, and all members have it", number);
+    printf("; all previous keys are revoked\n");
     return EXIT_FINE;
 }
 

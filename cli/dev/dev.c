@@ -121,10 +121,14 @@ static int up_keys(const struct dev_arguments *a, const struct dev_node *nodes, 
                    struct keyring *keys)
 {
     for (int k = 0; k < count; k++) {
-        if (dev_node_keys(&nodes[k], keys) < 0)
+        struct credentials found;
+        if (dev_node_keys(&nodes[k], &found) < 0)
             continue;
-        if (!a->plain_text || keys->count == 0)
+        *keys = found.shared;
+        if (!credentials_are_encrypted(&found))
             return 0;
+        if (!a->plain_text) /* a formed cluster has erased the founders' key */
+            return keys->count > 0 ? 0 : keyring_renew(keys);
         complain("dev up: the cluster in %s is encrypted; omit --insecure-plain-text, or use another "
                  "--dir",
                  a->dir);

@@ -105,7 +105,7 @@ bool dev_node_is_retired(const struct dev_node *n)
     return set_path(path, "%s/removed", n->dir) == 0 && access(path, F_OK) == 0;
 }
 
-int dev_node_keys(const struct dev_node *n, struct keyring *keys)
+int dev_node_keys(const struct dev_node *n, struct credentials *keys)
 {
     char error[512];
     return has_config(n) ? keyfile_read(n->state, keys, error, sizeof error) : -ENOENT;
@@ -119,7 +119,7 @@ int dev_node_create(const struct dev_node *n, const char *cluster, const struct 
     if (rc < 0 || has_config(n))
         return rc;
     rc = config_parse_cluster(&c, cluster, n->name, error, sizeof(error));
-    c.keys = *keys;
+    c.keys.shared = *keys;
     if (rc == 0)
         rc = config_init(n->state, &c, error, sizeof(error));
     if (rc < 0)

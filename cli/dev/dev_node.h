@@ -12,7 +12,7 @@
 
 #include "base/limits.h"
 #include "mount-helper/daemon.h"
-#include "rpc/keyring.h"
+#include "rpc/tls/credentials.h"
 
 struct dev_node {
     unsigned number; /* from 1 */
@@ -29,7 +29,7 @@ int dev_node_init(struct dev_node *n, const char *cluster_dir, unsigned number, 
 /* Make the node's directories, and its state where there is none yet, with @keys. */
 int dev_node_create(const struct dev_node *n, const char *cluster, const struct keyring *keys);
 /* The keys of the state that is there. -ENOENT: there is none; quiet. */
-int dev_node_keys(const struct dev_node *n, struct keyring *keys);
+int dev_node_keys(const struct dev_node *n, struct credentials *keys);
 /* Make the state of a node that joins a running cluster, by a token of one of its members. */
 int dev_node_join(const struct dev_node *n, const char *token);
 /* The node was removed from the cluster: its state stays, and it is left out from now on. */

@@ -8,7 +8,7 @@
 #include "cli/common/own_state.h"
 #include "cli/doctor/doctor.h"
 #include "rpc/blocking.h"
-#include "rpc/join_client.h"
+#include "cli/common/invited.h"
 #include "state/cover.h"
 
 /* Checks the listen address that `paxfs join` or `paxfs init` would choose. */
@@ -37,11 +37,9 @@ static bool check_capacity_at(struct findings *f, const struct token *token, con
                               .address = JOIN_QUERY_ADDRESS,
                               .capacity = capacity};
     struct peer_joined reply;
-    struct secret proof;
     memcpy(query.name, token->name, sizeof query.name);
-    memcpy(query.secret, token->secret, SECRET_SIZE); /* it identifies the kind of member */
-    secret_of_invitation(token->secret, &proof);
-    if (join_client_ask(address, token->plain_text ? NULL : &proof, &query, &reply) < 0)
+    if (invited_identify(token, &query) < 0 || /* the invitation has the kind of member */
+        invited_ask(address, token, NULL, &query, &reply) < 0)
         return false;
     if (strstr(reply.refused, JOIN_LARGE_ENOUGH))
         findings_add(f, FINDING_OK, "capacity", NULL, "%s", reply.refused);

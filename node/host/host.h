@@ -37,10 +37,11 @@ struct promise {
 
 /* This host's view of one member. */
 struct peer {
-    struct peer_status status; /* as last reported */
-    struct peer_host host;     /* as last reported */
-    struct keyring keys;       /* on its disk, as last reported */
-    struct promise promise;    /* as last reported */
+    struct peer_status status;       /* as last reported */
+    struct peer_host host;           /* as last reported */
+    struct keyring keys;             /* the shared ones on its disk, as last reported */
+    struct peer_host_keys host_keys; /* as last reported on its present connection */
+    struct promise promise;          /* as last reported */
     uint32_t level;   /* highest feature level that it supports, from its last hello; 0: unknown */
     uint64_t told_ns; /* when it last reported its status; 0: never */
     uint64_t lag_slots;              /* its lag when it last reported its status */
@@ -122,7 +123,9 @@ enum stop_phase { STOP_NOT, STOP_DRAINING, STOP_UNMOUNTING, STOP_SENDING, STOP_C
 
 struct host {
     const char *state_dir;
-    struct config config; /* with the keys in use */
+    struct config config;                     /* with the keys in use */
+    uint64_t key_changes, stored_key_changes; /* node/members/keys/host_keys.h */
+    uint64_t wanted_key; /* the number that `paxfs keys rotate` on this host asks for; 0: none */
     uint64_t started_ns;
     uint64_t process;     /* a random number that identifies this process */
     uint64_t life;        /* incarnation: a number that grows with each start of a daemon */

@@ -1,1 +1,1 @@
-paxfs_module(members LINKS base consensus rpc fs store wal state engine host writebehind)
+paxfs_module(members FOLDERS keys LINKS base consensus rpc fs store wal state engine host writebehind)

@@ -35,7 +35,7 @@ static void put_member(struct peer_joined *answer, const struct membership *m, u
     memcpy(answer->members[seat].address, member->address, sizeof member->address);
 }
 
-/* Answers why, and tells a holder of the cluster key who leads: a rejoining host may not know the
+/* Answers why, and tells a member who leads: a rejoining host may not know the
  * leader. The joiner says itself what a person can do, since it may ask several members. */
 static void refuse(struct admissions *all, struct join_request *r, const char *name,
                    const char *why)
@@ -59,7 +59,9 @@ static void refuse(struct admissions *all, struct join_request *r, const char *n
 static void welcome(struct admission *a)
 {
     const struct host *h = a->all->host;
-    struct peer_joined answer = {.keys = h->config.keys};
+    struct peer_joined answer = {.keys = h->config.keys.shared};
+    if (answer.keys.count == 0)
+        answer.member_keys = h->config.keys.members;
     uint32_t seat = membership_seat(&h->membership, a->join.node_id);
     answer.is_arbiter = seat < MEMBERS_MAX && h->membership.members[seat].is_arbiter;
     answer.is_light = seat < MEMBERS_MAX && h->membership.members[seat].is_light;
@@ -83,7 +85,7 @@ static void refuse_pending(struct admission *a, const char *why)
 static const char *check_token(const struct host *h, const struct join_request *r,
                                const struct peer_join *join)
 {
-    return transport_join_is_by_token(r) ? tokens_check(h, join) : NULL;
+    return transport_join_is_by_token(r) ? tokens_check(h, join, transport_join_key(r)) : NULL;
 }
 
 /* Brings the member list up to date after a command. Returns the reason to refuse, or NULL. */
@@ -117,12 +119,16 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 static void submit(struct admission *a)
 {
     const struct peer_join *join = &a->join;
+    uint8_t data[SECRET_SIZE + KEY_ID_SIZE];
+    bool has_key = a->all->host->config.keys.members.version > 0;
+    memcpy(data, join->secret, SECRET_SIZE);
+    memcpy(data + SECRET_SIZE, &join->key, KEY_ID_SIZE);
     struct fs_command c = {.op = join->former ? FS_RETURN : FS_JOIN,
                            .node = join->node_id,
                            .former = join->former,
                            .level = join->level,
-                           .data = join->secret,
-                           .data_size = SECRET_SIZE,
+                           .data = data,
+                           .data_size = has_key ? sizeof data : SECRET_SIZE,
                            .name = join->name,
                            .name_size = (uint32_t)strlen(join->name),
                            .address = join->address,
@@ -171,8 +177,8 @@ static bool can_tell_who_is_up(const struct host *h)
 
 /* The reason why a host may not come back in the place of a member, uninvited; NULL: it may.
  *
- * Such a host has proved to know the cluster's key (rpc/joining.c), so it belongs to this cluster,
- * unless that speaks plain text. It must also know the member's name and node id, which only that
+ * Such a host has proved that member's key, or the shared one (rpc/joining.c), unless the cluster
+ * speaks plain text. It must also know the member's name and node id, which only that
  * member's state directory and the other members have. And the leader must say that the member
  * takes part no more: no working host is put out. The log checks the names again
  * (membership_return), and the leader checks again who is up (promotion.c). */
@@ -185,6 +191,9 @@ static const char *judge_return(const struct host *h, const struct peer_join *jo
         return membership_reason(MEMBERSHIP_RETIRED);
     if (former == MEMBERS_MAX)
         return "the member to replace is not in this host's member list";
+    if (h->config.keys.members.version > 0 &&
+        !key_id_is_set(&h->membership.members[former].keys.key))
+        return "the key of the member to replace is not registered yet";
     if (roster_is_up(h, former))
         return "the member to replace is still up: another daemon is running with its identity";
     return can_tell_who_is_up(h)
@@ -209,6 +218,10 @@ static const char *judge(const struct host *h, const struct peer_join *join,
     if (!config_address(join->address, address))
         return "invalid member address";
     bool is_new = membership_seat(&h->membership, join->node_id) == MEMBERS_MAX;
+    const struct key_list *listed = &h->config.keys.members;
+    if (is_new && !join->former && listed->version > 0 &&
+        (!key_id_is_set(&join->key) || key_list_has(listed, &join->key)))
+        return "the new host has no key of its own; move its state directory away";
     if (is_new && sizing_is_too_small(h, join, text))
         return text;
     return judge_return(h, join);

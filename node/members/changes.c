@@ -9,9 +9,11 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "node/host/operator.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
+#include "node/members/keys/host_keys.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
 #include "base/text/advice.h"
@@ -50,7 +52,10 @@ struct change {
     char address[ADDRESS_MAX + 1];
     uint64_t absent;    /* ADD: the member that has the name, and is removed; 0: none */
     uint64_t displaced; /* SET_ADDRESS: the member that had the address; 0: none */
-    uint8_t secret[SECRET_SIZE];
+    uint8_t secret[SECRET_SIZE];   /* of the token */
+    uint8_t token_id[SECRET_SIZE]; /* what the membership has of it */
+    bool has_token_key;            /* that is the ID of its key, and not its secret */
+    uint64_t expires_s;
     struct fs_command command; /* points to the above */
 };
 
@@ -74,15 +79,21 @@ static void answer_token(struct change *c, uint64_t expires_s)
 {
     const struct host *h = c->host;
     struct token token = {.cluster_id = h->config.cluster_id,
-                          .plain_text = h->config.keys.count == 0};
+                          .plain_text = !credentials_are_encrypted(&h->config.keys),
+                          .has_keys = c->has_token_key};
     char text[TOKEN_SIZE_MAX];
     struct buffer b = {0};
     memcpy(token.secret, c->secret, SECRET_SIZE);
     snprintf(token.name, sizeof token.name, "%.*s", MEMBER_NAME_MAX, c->name);
-    EACH_DATA_SEAT (h, i)
-        if (h->membership.members[i].role != MEMBER_LEAVING)
-            memcpy(token.addresses[token.address_count++], h->membership.members[i].address,
-                   sizeof token.addresses[0]);
+    EACH_DATA_SEAT (h, i) {
+        const struct member *m = &h->membership.members[i];
+        const struct public_keys *keys = key_list_find(&h->config.keys.members, m->node);
+        if (m->role == MEMBER_LEAVING)
+            continue;
+        memcpy(token.addresses[token.address_count++], m->address, sizeof token.addresses[0]);
+        if (keys && key_id_is_set(&keys->key))
+            token.keys[token.key_count++] = *public_keys_newest(keys);
+    }
     token_format(&token, text);
     pack_map(&b, 2);
     pack_text(&b, "token");
@@ -174,11 +185,11 @@ static bool governs(const struct change *c)
     return c->is_decided && (c->host->has_left || store_applied(c->host->store) >= c->from);
 }
 
-/* Until a removal governs, the member still votes and receives new keys. */
+/* Until a removal governs, the member still votes, and its key is valid. */
 static void answer_decided(struct change *c)
 {
     if (c->kind == CHANGE_ADD)
-        answer_token(c, INVITED_S);
+        answer_token(c, c->expires_s);
     else if (governs(c))
         answer_done(c);
     else
@@ -238,24 +249,38 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
         c->again_ns = clock_now_ns() + BUSY_AGAIN_NS;
     } else if (outcome->verdict == MEMBERSHIP_DONE || outcome->verdict == MEMBERSHIP_ALREADY) {
         members_follow(h);
+        if (c->kind == CHANGE_ADD && !c->has_token_key && h->membership.level >= LEVEL_HOST_KEYS) {
+            if (look_at(c)) /* the rise has ended that token */
+                submit(c);
+            return;
+        }
         c->is_decided = true;
         c->from = outcome->from;
         if (outcome->verdict == MEMBERSHIP_ALREADY && c->kind != CHANGE_SET_ADDRESS)
             c->from = h->membership.from; /* an equal change may have come just before */
     } else {
-        /* If an equal invitation came just before, look_at() answers with its token. */
+        /* An equal invitation may have come or ended just before. */
+        enum fs_op refused = c->command.op;
         members_follow(h);
-        if (c->kind != CHANGE_ADD || look_at(c))
+        if (c->kind == CHANGE_ADD && !look_at(c))
+            return;
+        if (c->command.op != refused)
+            submit(c);
+        else
             answer_verdict(c, outcome->verdict);
     }
+}
+
+static bool retires(const struct change *c)
+{
+    return c->command.op == FS_REMOVE || c->command.op == FS_REPLACE ||
+           c->command.op == FS_REINVITE;
 }
 
 static void submit(struct change *c)
 {
     struct host *h = c->host;
-    bool retires = c->command.op == FS_REMOVE || c->command.op == FS_REPLACE ||
-                   c->command.op == FS_REINVITE;
-    if (retires && !recalls_end_host(c->recalls, c->command.node, &c->last_generation)) {
+    if (retires(c) && !recalls_end_host(c->recalls, c->command.node, &c->last_generation)) {
         c->again_ns = clock_now_ns();
         return;
     }
@@ -274,10 +299,38 @@ static bool catch_up_first(struct change *c)
     return true;
 }
 
+static bool make_token(struct change *c)
+{
+    struct own_key key;
+    c->has_token_key = c->host->membership.level >= LEVEL_HOST_KEYS;
+    c->expires_s = INVITED_S;
+    if (getrandom(c->secret, SECRET_SIZE, 0) != SECRET_SIZE ||
+        (c->has_token_key && credentials_key_of_token(c->secret, &key) < 0))
+        return refuse(c, "cannot get random bytes from the kernel; run the command again");
+    memcpy(c->token_id, c->has_token_key ? key.id.bytes : c->secret, SECRET_SIZE);
+    return true;
+}
+
+/* No host has the first token, so the invitation gets another. */
+static bool add_token(struct change *c, const struct invitation *open)
+{
+    if (!make_token(c))
+        return false;
+    c->expires_s = roster_open_for_s(c->host, open);
+    c->command = (struct fs_command){.op = FS_ADD_TOKEN,
+                                     .name = c->name,
+                                     .name_size = (uint32_t)strlen(c->name),
+                                     .data = c->token_id,
+                                     .data_size = SECRET_SIZE};
+    return true;
+}
+
 static bool repeat_token(struct change *c, const struct invitation *open)
 {
     if (!c->is_current)
         return catch_up_first(c);
+    if (c->host->membership.level >= LEVEL_HOST_KEYS)
+        return add_token(c, open);
     memcpy(c->secret, open->secret, SECRET_SIZE);
     answer_token(c, roster_open_for_s(c->host, open));
     return false;
@@ -420,13 +473,13 @@ static bool look_at_reinvite(struct change *c)
     if (seat == MEMBERS_MAX || h->membership.members[seat].node != c->absent)
         return refuse(c, "%s has just been removed or replaced; see %s", c->name,
                       COMMAND("member ls"));
-    if (getrandom(c->secret, SECRET_SIZE, 0) != SECRET_SIZE)
-        return refuse(c, "cannot get random bytes from the kernel; run the command again");
+    if (!make_token(c))
+        return false;
     c->command = (struct fs_command){.op = FS_REINVITE,
                                      .node = c->absent,
                                      .name = c->name,
                                      .name_size = (uint32_t)strlen(c->name),
-                                     .data = c->secret,
+                                     .data = c->token_id,
                                      .data_size = SECRET_SIZE,
                                      .good_for_ns = INVITED_NS};
     return h->membership.members[seat].role != MEMBER_VOTER ||
@@ -471,12 +524,12 @@ static bool look_at_add(struct change *c)
                       c->name);
     if (c->is_light && !leaves_room_for_voter(c))
         return false;
-    if (getrandom(c->secret, SECRET_SIZE, 0) != SECRET_SIZE)
-        return refuse(c, "cannot get random bytes from the kernel; run the command again");
+    if (!make_token(c))
+        return false;
     c->command = (struct fs_command){.op = FS_INVITE,
                                      .name = c->name,
                                      .name_size = (uint32_t)strlen(c->name),
-                                     .data = c->secret,
+                                     .data = c->token_id,
                                      .data_size = SECRET_SIZE,
                                      .good_for_ns = INVITED_NS,
                                      .flags = (c->votes ? FS_INVITE_VOTER : 0u) |
@@ -492,10 +545,10 @@ static bool cancel(struct change *c, const struct invitation *v)
         return refuse(c, "%s is only invited, and an invitation cannot be cancelled while the cluster "
                          "is migrating; repeat the command when %s no longer shows migrating",
                       c->name, COMMAND("status"));
-    memcpy(c->secret, v->secret, SECRET_SIZE);
+    memcpy(c->token_id, v->secret, SECRET_SIZE);
     c->ends_invitation = true;
     c->command =
-        (struct fs_command){.op = FS_UNINVITE, .data = c->secret, .data_size = SECRET_SIZE};
+        (struct fs_command){.op = FS_UNINVITE, .data = c->token_id, .data_size = SECRET_SIZE};
     return true;
 }
 
@@ -717,6 +770,8 @@ static void tend(struct change *c, uint64_t now)
     bool is_in_effect = governs(c);
     if (is_in_effect)
         members_follow(h); /* the store may be ahead of the loop's copy, which the reply uses */
+    if (is_in_effect && retires(c) && !h->has_left) /* the other members end its connections too */
+        is_in_effect = !host_keys_is_trusted_by_others(h, c->command.node);
     if (c->kind == CHANGE_SET_ADDRESS && c->is_under_way && !h->has_left)
         look_there(c);
     if (!c->request)

@@ -195,7 +195,7 @@ int comeback_resume(struct comeback *c, char *error, size_t error_size)
  * behind. */
 struct asking {
     struct peer_join join;
-    struct keyring keys;
+    struct credentials keys;
     uint32_t address_count;
     char addresses[MEMBERS_MAX][ADDRESS_MAX + 1];
     struct peer_joined joined;
@@ -267,7 +267,7 @@ static void ask(struct comeback *c)
 
 static int take_part(struct host *h, const struct peer_joined *joined)
 {
-    bool is_sealed = h->config.keys.count > 0 && joined->keys.count > 0;
+    bool is_sealed = credentials_are_encrypted(&h->config.keys);
     config_note_members(&h->config, joined);
     int rc = config_finish_join(h->state_dir, &h->config);
     if (rc < 0)

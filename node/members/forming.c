@@ -4,8 +4,10 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
+#include "node/members/keys/host_keys.h"
 #include "node/members/members.h"
 
 int forming_begin_membership(struct host *h)
@@ -59,6 +61,9 @@ void forming_on_status(struct host *h)
     for (uint32_t i = 0; i < h->config.member_count; i++)
         if (i != h->config.self && h->peers[i].status.met != met)
             return;
+    if (h->config.founding_level >= LEVEL_HOST_KEYS && credentials_are_encrypted(&h->config.keys) &&
+        host_keys_unsettled(h))
+        return;
     h->config.cluster_id = config_unique_cluster_id(&h->config, NULL);
     form(h);
 }

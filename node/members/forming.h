@@ -14,6 +14,9 @@
  *    them and discards the IDs that it had collected. So if a host was wiped after some members had
  *    pinned its old ID, its new ID is not a member, and connections to it are closed.
  *
+ * Step 2 also waits until all have stored each other's own keys, because the founders' key then
+ * ends.
+ *
  * The hash also covers the feature level at which the cluster is to begin, which is that of the
  * program that ran `init`. Founders of different versions therefore form no cluster. */
 #ifndef NODE_MEMBERS_FORMING_H

@@ -50,6 +50,7 @@ static void add_guest(struct host *h, struct transport_member members[MEMBERS_MA
     if (h->guest.seat == MEMBERS_MAX)
         return;
     struct transport_member *seat = &members[h->guest.seat];
+    seat->former_id = seat->node_id;
     seat->node_id = h->guest.member.node_id; /* keep the address: one end has to dial */
     memcpy(seat->name, h->guest.member.name, sizeof seat->name);
 }

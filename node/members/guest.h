@@ -1,8 +1,9 @@
 /* node/members/guest.h: updates a host whose member list is so outdated that it knows none of the
  * current members.
  *
- * This happens if the host was down while all other members were replaced or rejoined under new
- * node IDs, or if it lost its store and knows only the founding members. The current members know
+ * This happens if the host was down while all other members rejoined under new node IDs, or if it
+ * lost its store and knows only the founding members. The transport admits only a host whose key
+ * this one trusts. The current members know
  * this host, connect to it, and have a newer membership. When no leader has been known for some
  * seconds, the first such node becomes the single guest. It gets a member index in the transport,
  * the index of its name if possible. The core ignores its messages, because it is not in the

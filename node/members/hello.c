@@ -118,6 +118,11 @@ const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hell
     return reason;
 }
 
+bool hello_has_retired(void *host, uint64_t node_id)
+{
+    return membership_has_retired(&((const struct host *)host)->membership, node_id);
+}
+
 const char *hello_check_unknown(void *host, const struct peer_hello *hello)
 {
     struct host *h = host;

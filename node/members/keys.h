@@ -1,18 +1,21 @@
-/* node/members/keys.h: distributes the cluster keys. Each host sends its stored keys to the other
- * hosts, adopts newer keys, and retires old keys once all hosts have the new key (rpc/keyring.h has
- * the rules). Keys never pass through the log, the store or a backup. Loop thread. */
+/* node/members/keys.h: stores this host's keys when they change, and drives the modules in keys/.
+ * Below LEVEL_HOST_KEYS it also distributes the shared keys: each host sends its stored ones to the
+ * others, adopts newer ones, and retires old ones (rpc/keyring.h has the rules). Secret keys never
+ * pass through the log, the store or a backup. Loop thread. */
 #ifndef NODE_MEMBERS_KEYS_H
 #define NODE_MEMBERS_KEYS_H
 
-#include "node/host/host.h"
+#include "node/members/keys/renewal.h"
 
 struct keys {
-    struct host *host;   /* its config has the keys in use */
-    struct keyring next; /* being written */
+    struct host *host; /* its config has the keys in use */
+    struct renewal renewal;
+    struct credentials next; /* being written */
+    uint64_t changes;        /* the host's key_changes that `next` includes */
     bool is_writing;
     uv_work_t work;
     int rc, error;                 /* result of the last write, and the last logged error */
-    struct admin_request *request; /* of `paxfs keys rotate`; NULL: none */
+    struct admin_request *request; /* to rotate the shared key; NULL: none */
     uint64_t wanted;               /* the number of its key; 0: not made yet */
 };
 

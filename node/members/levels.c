@@ -13,6 +13,7 @@
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/members/keys/host_keys.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)
@@ -73,6 +74,14 @@ static struct promise promise_of(const struct levels *l, uint32_t seat)
                            : h->peers[seat].promise;
 }
 
+/* The rise ends the shared key, so a member that misses it must already know the others' keys. */
+static bool lacks_keys(const struct levels *l, uint32_t seat)
+{
+    const struct host *h = l->host;
+    return l->wanted >= LEVEL_HOST_KEYS && h->config.keys.shared.count > 0 &&
+           host_keys_unsettled(h) >> seat & 1;
+}
+
 /* A promise counts only if its incarnation has opened a session (fs/apply/apply_level.c). */
 static bool has_valid_promise(const struct levels *l, uint32_t seat)
 {
@@ -81,7 +90,7 @@ static bool has_valid_promise(const struct levels *l, uint32_t seat)
     const struct promise made = promise_of(l, seat);
     struct store_reader *r;
     uint64_t life = 0;
-    if (made.level < l->wanted)
+    if (made.level < l->wanted || lacks_keys(l, seat))
         return false;
     if (m->is_arbiter)
         return true;
@@ -142,6 +151,7 @@ static void on_promise_written(uv_work_t *work, int status)
     if (is_logged || finish_note(l->host, level, rc) < 0 || l->host->stop_phase == STOP_CLOSING)
         return;
     l->promised = level;
+    host_keys_follow(l->host);
     send_levels(l);
 }
 
@@ -211,6 +221,11 @@ static void describe_unready(struct levels *l, uint32_t seat)
             l->obstacle, sizeof l->obstacle,
             "the disk of %s is full, so it is not ready for feature level %u; free space there",
             name, l->wanted);
+    else if (promise_of(l, seat).level >= l->wanted && lacks_keys(l, seat))
+        snprintf(l->obstacle, sizeof l->obstacle,
+                 "%s has not stored the keys of all members, so it is not ready for feature level "
+                 "%u; check its disk, and that it is connected to every member",
+                 name, l->wanted);
     else if (promise_of(l, seat).level >= l->wanted)
         snprintf(l->obstacle, sizeof l->obstacle,
                  "%s has not caught up since its daemon started, so it is not ready for feature "

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/host/room.h"
+#include "node/members/keys/host_keys.h"
 #include "node/members/own_address.h"
 #include "state/known.h"
 
@@ -91,6 +92,7 @@ int members_begin(struct host *h)
     members_for_transport(h, &h->membership, members);
     transport_set_members(h->transport, members);
     transport_set_level(h->transport, h->membership.level);
+    host_keys_follow(h);
     return h->start_core(h);
 }
 
@@ -199,6 +201,7 @@ static void adopt(struct host *h, const struct membership *next)
     forget_changed(h, next);
     h->membership = *next;
     h->self = seat;
+    host_keys_follow(h);
     keep(h, next);
     follow_own_address(h);
 }

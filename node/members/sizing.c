@@ -20,19 +20,10 @@ uint64_t sizing_capacity_of(const struct host *h, uint32_t seat)
     return seat == h->self ? room_for_files(h) : h->peers[seat].status.capacity;
 }
 
-/* Includes expired and used invitations, so that their hosts get the true reason for a refusal. */
-static const struct invitation *invitation_of(const struct host *h, const struct peer_join *join)
-{
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++)
-        if (memcmp(h->membership.invitations[i].secret, join->secret, SECRET_SIZE) == 0)
-            return &h->membership.invitations[i];
-    return NULL;
-}
-
 bool sizing_is_too_small(const struct host *h, const struct peer_join *join,
                          char why[SIZING_TEXT_SIZE])
 {
-    const struct invitation *v = invitation_of(h, join);
+    const struct invitation *v = membership_invitation(&h->membership, join->secret);
     if (v && v->is_arbiter) {
         snprintf(why, SIZING_TEXT_SIZE, JOIN_LARGE_ENOUGH ": an arbiter stores no files");
         return false;

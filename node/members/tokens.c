@@ -3,14 +3,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-
-static const struct invitation *find_invitation(const struct membership *m, const uint8_t *secret)
-{
-    for (const struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++)
-        if (v->expires_ns != 0 && memcmp(v->secret, secret, SECRET_SIZE) == 0)
-            return v;
-    return nullptr;
-}
+#include "base/level.h"
 
 /* A store that cannot be read admits no token. */
 static bool may_have_had_session(const struct host *h, uint64_t node)
@@ -37,9 +30,30 @@ bool tokens_has_connected(const struct host *h, uint64_t node)
            (!h->config.is_arbiter && may_have_had_session(h, node));
 }
 
-const char *tokens_check(const struct host *h, const struct peer_join *join)
+/* The host that has used a token proves its own key from then on. */
+static const char *check_key(const struct host *h, const struct peer_join *join,
+                             const struct key_id *proved)
 {
-    const struct invitation *v = find_invitation(&h->membership, join->secret);
+    const struct membership *m = &h->membership;
+    const struct invitation *v =
+        key_id_is_set(proved) ? membership_invitation(m, proved->bytes) : nullptr;
+    if (membership_has_retired(m, join->former ? join->former : join->node_id))
+        return membership_reason(MEMBERSHIP_RETIRED);
+    if (!v || join->former || memcmp(join->secret, proved->bytes, SECRET_SIZE) != 0)
+        return CHANNEL_KEY_REJECTED;
+    if (v->used_by != 0)
+        return membership_reason(MEMBERSHIP_USED);
+    if (v->expires_ns <= clock_wall_ns() || v->expires_ns <= store_time_ns(h->store))
+        return membership_reason(MEMBERSHIP_EXPIRED);
+    return membership_seat(m, join->node_id) < MEMBERS_MAX ? CHANNEL_KEY_REJECTED : nullptr;
+}
+
+const char *tokens_check(const struct host *h, const struct peer_join *join,
+                         const struct key_id *proved)
+{
+    if (h->membership.level >= LEVEL_HOST_KEYS || key_id_is_set(proved))
+        return check_key(h, join, proved);
+    const struct invitation *v = membership_invitation(&h->membership, join->secret);
     if (!v)
         return membership_reason(MEMBERSHIP_NOT_INVITED);
     if (v->used_by == 0)

@@ -1,5 +1,8 @@
 /* node/members/tokens.h: decides whether a join token still admits its holder. Loop thread.
  *
+ * From LEVEL_HOST_KEYS on, a token is spent as soon as the log has admitted its host. The rest of
+ * this comment is about the levels below it.
+ *
  * The membership keeps an invitation after its host has joined, because that host may have missed
  * the reply with the cluster key, and must then ask again. But the token remains in shell
  * histories, and every store and backup has it together with the host's node ID. A used token is
@@ -21,7 +24,9 @@
 /* Returns true if the daemon of @node is known to have connected, or if @node is no member. */
 [[nodiscard]] bool tokens_has_connected(const struct host *h, uint64_t node);
 
-/* Returns the reason to refuse @join, whose sender has proved only a token, or nullptr. */
-[[nodiscard]] const char *tokens_check(const struct host *h, const struct peer_join *join);
+/* Returns the reason to refuse @join, or nullptr. Its sender has not proved to be a member, but has
+ * proved the key @proved or, if that is not set, a shared secret. */
+[[nodiscard]] const char *tokens_check(const struct host *h, const struct peer_join *join,
+                                       const struct key_id *proved);
 
 #endif

@@ -642,7 +642,7 @@ void health_judge(const struct sources *s, struct health *health)
                  "metrics and the status page are unavailable: cannot listen on %s: %s",
                  http_address(s->http), strerror(-http_error(s->http)));
     }
-    if (h->config.keys.count == 0) { /* somebody wanted it so: to be said, but nothing is amiss */
+    if (!credentials_are_encrypted(&h->config.keys)) { /* somebody wanted it so: to be said, but nothing is amiss */
         struct reason *r = health_add_reason(
             health, IMPACT_NONE, "plain_text",
             "anyone on the network between the hosts can read and change all files; "

@@ -21,6 +21,7 @@
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/keys.h"
+#include "node/members/keys/host_keys.h"
 #include "node/members/levels.h"
 #include "node/quota/quota_summary.h"
 #include "node/locks/fence_report.h"
@@ -623,12 +624,13 @@ static void pack_space(struct buffer *b, const struct host *h)
 
 static void pack_keys(struct buffer *b, const struct host *h)
 {
-    const struct keyring *r = &h->config.keys;
+    const struct credentials *c = &h->config.keys;
+    const struct keyring *r = &c->shared;
     char missing[ROSTER_NAMES_SIZE];
-    pack_key_bool(b, "encrypted", r->count > 0);
+    pack_key_bool(b, "encrypted", credentials_are_encrypted(c));
     size_t map = pack_begin(b, "keys");
-    pack_key_u64(b, "newest", r->count ? r->keys[r->count - 1].number : 0);
-    pack_key_u64(b, "accepted", r->count);
+    pack_key_u64(b, "newest", r->count ? r->keys[r->count - 1].number : host_keys_report(h, h->self).number);
+    pack_key_u64(b, "accepted", r->count ? r->count : c->next.number ? 2U : c->own.number > 0);
     pack_key_text(b, "missing", roster_names(h, keys_missing(h), missing));
     pack_end_map(b, map);
 }

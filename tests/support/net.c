@@ -38,7 +38,7 @@ void net_init(struct net *net, uint32_t count)
     signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     uv_loop_init(&net->loop);
     tick_clock_open(&net->clock, &net->loop);
-    net->keys = (struct keyring){.count = 1, .keys = {{.number = 1, .bytes = "of the tests"}}};
+    net->keys = (struct credentials){.shared = {.count = 1, .keys = {{.number = 1, .bytes = "of the tests"}}}};
     net->security = security_new(NULL, NULL);
     ASSERT(net->security);
     security_set_keys(net->security, &net->keys);
@@ -166,7 +166,7 @@ void net_open(struct net *net, uint32_t index)
     while (c.members[c.self].node_id != index + 1)
         c.self++;
     c.callbacks = (struct transport_callbacks){
-        n, on_hello, on_unknown, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL, NULL};
+        n, on_hello, on_unknown, NULL, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL, NULL};
     c.fill_hello = fill_hello;
     int rc = transport_open(&net->loop, &c, &n->transport);
     ASSERT(rc == 0);
@@ -241,11 +241,11 @@ void raw_connect_with(struct raw *r, struct net *net, uint32_t to, const struct 
 void raw_connect(struct raw *r, struct net *net, uint32_t to)
 {
     struct secret secret;
-    if (net->keys.count == 0) {
+    if (net->keys.shared.count == 0) {
         raw_connect_plain(r, net, to);
         return;
     }
-    secret_of_key(&net->keys.keys[0], &secret);
+    secret_of_key(&net->keys.shared.keys[0], &secret);
     raw_connect_with(r, net, to, &secret);
 }
 
@@ -268,7 +268,7 @@ bool raw_accept(struct raw *r, struct net *net, int listener)
 {
     *r = (struct raw){.net = net};
     r->fd = accept(listener, NULL, NULL);
-    if (r->fd >= 0 && net->keys.count)
+    if (r->fd >= 0 && net->keys.shared.count)
         r->channel = channel_new(net->security, NULL);
     return r->fd >= 0;
 }

@@ -43,7 +43,7 @@ struct net {
     char addresses[NET_NODES_MAX][ADDRESS_MAX + 1];
     /* What a node is told when it is opened: n0, n1, ... with the ids 1, 2, ... in their seats. */
     struct transport_member members[MEMBERS_MAX];
-    struct keyring keys; /* what each is opened with; none: plain text */
+    struct credentials keys; /* what each is opened with; none: plain text */
     struct net_node nodes[NET_NODES_MAX];
     struct security *security; /* of the raw sockets, with the keys of net_init() */
     uint32_t closing;

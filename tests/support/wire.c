@@ -211,7 +211,7 @@ static void fill_joining(struct peer_message *m, struct prng *r)
     struct peer_join *join = &m[WIRE_JOIN].join;
     m[WIRE_JOIN].kind = PEER_JOIN;
     *join = (struct peer_join){PROTOCOL, UINT32_MAX, any_u64(r), any_u64(r) | 1, {0},
-                               "n9",     "",         6,          UINT32_MAX,     UINT64_MAX};
+                               "n9",     "",         6,          UINT32_MAX,     UINT64_MAX, {{0}}};
     for (uint32_t i = 0; i < SECRET_SIZE; i++)
         join->secret[i] = (uint8_t)prng_next(r);
     memset(join->address, '1', ADDRESS_MAX);
@@ -755,6 +755,8 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
         return same_snapshot_data(&a->snapshot_data, &b->snapshot_data);
     case PEER_KEYS:
         return same_keys(&a->keys, &b->keys);
+    case PEER_HOST_KEYS:
+        return false;
     case PEER_MEMBERS:
         return a->members.size == b->members.size &&
                (a->members.size == 0 ||
@@ -1081,6 +1083,8 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return bad_snapshot_data(&m->snapshot_data, f);
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
+    case PEER_HOST_KEYS:
+        return NULL;
     case PEER_MEMBERS:
         return bad_view(m->members.bytes, m->members.size, MEMBERSHIP_ENCODED_MAX, f);
     case PEER_DIFF_GET:
