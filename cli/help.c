@@ -38,7 +38,7 @@ const char help_all[] =
     "  member replace OLD NEW                  replace a member with a new host\n"
     "  member promote NAME                     make a learner a voter\n"
     "  member set-addr NAME ADDR:PORT          change a member's address\n"
-    "  keys rotate                             replace the cluster key\n"
+    "  keys rotate                             give every member a new key\n"
     "  leader transfer                         make another voter the leader\n"
     "  upgrade [finish]                        show versions; raise the feature level\n"
     "  fence HOST | --list                     stop all changes by a host\n"

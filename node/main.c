@@ -206,7 +206,7 @@ static bool is_out_of_reach(const char *state_dir)
 }
 
 /* Restricts this process and all that it executes. No core file is written and no debugger of the
- * same user may attach, since the cluster's key is in memory. @for_replayer stay available. */
+ * same user may attach, since the host's key is in memory. @for_replayer stay available. */
 static int give_up_privileges(const char *state_dir, uint64_t for_replayer)
 {
     uint64_t used = PRIVILEGE(CAP_NET_BIND_SERVICE); /* the address to listen on may change */

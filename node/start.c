@@ -277,7 +277,7 @@ static int open_transport(struct node *n)
                                  .callbacks = {.context = n,
                                                .on_hello = hello_check,
                                                .on_unknown = hello_check_unknown,
-                                               .has_retired = hello_has_retired,
+                                               .on_unlisted = hello_on_unlisted,
                                                .on_join = on_join,
                                                .on_state = on_state,
                                                .on_message = dispatch_message,

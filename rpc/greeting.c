@@ -92,7 +92,7 @@ static const char *judge(struct transport *t, const struct connection *c,
         return "the refusing host is not a member";
     uint32_t seat = seats_by_name(t, h->name);
     if (!trust_is_host(t, c, seat, h->node_id))
-        return cb->has_retired && cb->has_retired(cb->context, h->node_id) ? transport_retired
+        return cb->on_unlisted && cb->on_unlisted(cb->context, h) ? transport_retired
                                                                            : unlisted;
     if (h->level < LEVEL_FLOOR) {
         *index = seat == t->self ? NOBODY : seat;

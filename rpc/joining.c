@@ -28,7 +28,8 @@ static void answer_on(const struct transport *t, struct connection *c,
 static bool is_by_token(const struct transport *t, const struct connection *c,
                         const struct peer_join *join)
 {
-    return !trust_is_node(t, c, join->node_id) && !trust_is_node(t, c, join->former);
+    bool is_listed = key_list_find(&t->config.keys.members, join->node_id);
+    return !trust_is_node(t, c, is_listed || !join->former ? join->node_id : join->former);
 }
 
 /* NULL: it is for the node to say. */

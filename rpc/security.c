@@ -178,9 +178,7 @@ static int on_certificate(X509_STORE_CTX *store, void *context)
     const struct security *s = c->security;
     bool is_accepted =
         !c->uses_secret && key_pair_identify(X509_STORE_CTX_get0_cert(store), &c->peer_key);
-    if (c->proved == CHANNEL_OUTSIDER) {
-        is_accepted &= key_list_has(&s->outsiders.members, &c->peer_key);
-    } else {
+    if (c->proved != CHANNEL_OUTSIDER) { /* whose cluster may have members that this host missed */
         bool is_member = key_list_has(&s->members.members, &c->peer_key);
         c->proved = is_member ? CHANNEL_MEMBER : CHANNEL_UNLISTED;
         is_accepted &= is_member || SSL_is_server(ssl);

@@ -48,14 +48,15 @@ struct security *security_new(security_find *find, void *context);
 void security_free(struct security *s);
 /* The following handshakes use @keys; connections that are up stay. */
 void security_set_keys(struct security *s, const struct credentials *keys);
-/* Also complete the handshake with the hosts that @keys trust, as CHANNEL_OUTSIDER. */
+/* Also complete the handshake, as CHANNEL_OUTSIDER, with whoever has a shared key of @keys, or asks
+ * for their own key. */
 void security_set_outsider_keys(struct security *s, const struct credentials *keys);
 
 enum channel_trust {
     CHANNEL_STRANGER, /* nothing is proved yet */
     CHANNEL_INVITED,  /* it knows an invitation's secret */
     CHANNEL_UNLISTED, /* it has a key that is no member's, such as that of a token */
-    CHANNEL_OUTSIDER, /* it has a key of another cluster, and is only told why it is refused */
+    CHANNEL_OUTSIDER, /* it knows this host from another cluster, and is only told why it is refused */
     CHANNEL_MEMBER,   /* it has the key of a member, or the shared key */
 };
 

@@ -57,8 +57,9 @@ struct transport_callbacks {
     /* A peer of this cluster said hello whose name is no member's here. Returns why it is refused:
      * whether it has retired, or is not known yet. NULL: the usual reason. */
     const char *(*on_unknown)(void *context, const struct peer_hello *hello);
-    /* Returns true if @node_id has left for good, to tell a peer whose key is unknown. May be NULL. */
-    bool (*has_retired)(void *context, uint64_t node_id);
+    /* A peer said hello without the key of the member that it names, so anyone may have sent @hello.
+     * Returns true if that node has left for good. May be NULL. */
+    bool (*on_unlisted)(void *context, const struct peer_hello *hello);
     /* A host wants to join; @r is answered with transport_answer_join(), perhaps later. NULL: joins
      * are refused. */
     void (*on_join)(void *context, struct join_request *r, const struct peer_join *join);

@@ -146,7 +146,7 @@ void dialling_probe(struct transport *t, uint32_t index);
 
 /* Returns false if the newly opened connection @c may begin with a hello. */
 bool dial_back_ask(struct transport *t, struct connection *c);
-/* @m begins a connection that a holder of the cluster's key has opened. */
+/* @m begins a connection that a member has opened. */
 void dial_back_on_first_message(struct transport *t, const struct peer_message *m);
 /* Returns the reason to report for the end of @c, which this host has opened. */
 const char *dial_back_on_end(struct transport *t, const struct connection *c, const char *reason);
@@ -202,8 +202,8 @@ uint32_t seats_mask(const struct transport *t, const struct peer_alive *alive);
 
 /* Returns true if the other end of @c has proved a key of @node, or the shared key. */
 bool trust_is_node(const struct transport *t, const struct connection *c, uint64_t node);
-/* Also accepts the key of the member in seat @index, which may be NOBODY, because its host can have
- * rejoined as @node. */
+/* Likewise for the member in seat @index, whose host can have rejoined as @node. If that is NOBODY,
+ * or has no listed key, @node counts. */
 bool trust_is_host(const struct transport *t, const struct connection *c, uint32_t index,
                    uint64_t node);
 /* Returns true if another member has reported the one in seat @index as removed. */

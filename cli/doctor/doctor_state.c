@@ -34,7 +34,7 @@ static void look_at_owner(struct findings *f, const char *dir, const struct stat
 {
     if (st->st_mode & 077)
         findings_add(f, FINDING_FAIL, "state", "restrict access: chmod 700 STATE_DIR",
-                     "other users can access %s, which contains the cluster key", dir);
+                     "other users can access %s, which contains this host's key", dir);
     else if (st->st_uid != geteuid())
         findings_add(
             f, FINDING_WARN, "state",

@@ -164,6 +164,7 @@ struct host {
     uint32_t self;                /* this host's member index */
     struct peer peers[MEMBERS_MAX];
     struct guest guest;
+    uint64_t unlisted_ns; /* when an unknown key last claimed a newer membership; only for advice */
     struct recovery_view recovery;
     bool has_left;     /* this host was removed from the cluster */
     int listen_error;  /* error from listening on this host's new address, or 0 */

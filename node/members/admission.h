@@ -1,5 +1,5 @@
 /* node/members/admission.h: admits a host that has an invitation. Any member can do so: it commits
- * the join to the log, then sends the member list and the cluster key to the new host. A member
+ * the join to the log, then sends the member list and the keys to the new host. A member
  * that repeats its join proves that key instead of its token (node/members/tokens.h). Loop thread.
  */
 #ifndef NODE_MEMBERS_ADMISSION_H

@@ -520,7 +520,7 @@ static bool look_at_add(struct change *c)
     if (open)
         return refuse(c,
                       "%s is already invited with a different role; use that invitation's token "
-                      "(repeat the original command to print it), or choose another name",
+                      "(repeat the original command to get one), or choose another name",
                       c->name);
     if (c->is_light && !leaves_room_for_voter(c))
         return false;

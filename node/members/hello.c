@@ -118,9 +118,14 @@ const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hell
     return reason;
 }
 
-bool hello_has_retired(void *host, uint64_t node_id)
+bool hello_on_unlisted(void *host, const struct peer_hello *hello)
 {
-    return membership_has_retired(&((const struct host *)host)->membership, node_id);
+    struct host *h = host;
+    if (membership_has_retired(&h->membership, hello->node_id))
+        return true;
+    if (hello->version > h->membership.version)
+        h->unlisted_ns = clock_now_ns();
+    return false;
 }
 
 const char *hello_check_unknown(void *host, const struct peer_hello *hello)

@@ -9,8 +9,9 @@ void hello_fill(void *host, struct peer_hello *hello);
 /* Checks a daemon that has the name of member @seat. Returns the reason to refuse it, or NULL. */
 const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hello);
 /* Checks a daemon whose name is not a member's. Returns the reason to refuse it, or NULL. */
-bool hello_has_retired(void *host, uint64_t node_id);
 const char *hello_check_unknown(void *host, const struct peer_hello *hello);
+/* Notes a daemon whose key is unknown. Returns true if its node was removed. */
+bool hello_on_unlisted(void *host, const struct peer_hello *hello);
 /* Handles the refusal of this host by member @seat. */
 void hello_on_refused(void *host, uint32_t seat, const char *reason, const struct peer_seen *seen);
 

@@ -38,7 +38,7 @@ bool key_list_pin(struct key_list *l, const struct membership *m, uint64_t node,
                   const struct public_keys *keys)
 {
     uint32_t i = index_of(l, node);
-    if (l->version != 0 || !key_id_is_set(&keys->key) ||
+    if (l->version != 0 || !key_id_is_set(&keys->key) || key_list_excludes(l, node) ||
         (i < l->count && public_keys_equal(&l->at[i].keys, keys)))
         return false;
     if (i == MEMBERS_MAX)

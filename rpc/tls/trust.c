@@ -15,10 +15,11 @@ bool trust_is_node(const struct transport *t, const struct connection *c, uint64
 bool trust_is_host(const struct transport *t, const struct connection *c, uint32_t index,
                    uint64_t node)
 {
-    if (trust_is_node(t, c, node))
-        return true;
-    const struct transport_member *m = index == NOBODY ? nullptr : &t->config.members[index];
-    return m && trust_is_node(t, c, m->former_id ? m->former_id : m->node_id);
+    if (index == NOBODY)
+        return trust_is_node(t, c, node);
+    const struct transport_member *m = &t->config.members[index];
+    uint64_t owner = m->former_id ? m->former_id : m->node_id;
+    return trust_is_node(t, c, key_list_find(&t->config.keys.members, owner) ? owner : node);
 }
 
 bool trust_is_excluded(const struct transport *t, uint32_t index)

@@ -125,13 +125,19 @@ static uint32_t unfinished_members(const struct host *h)
     return seats;
 }
 
-/* A member that cannot store its keys delays all others, so only it is named. */
+/* A member that cannot store its keys, or lags, delays all others, so only it is named. */
 static uint32_t delaying_members(const struct host *h)
 {
-    uint32_t seats = 0;
+    uint64_t newest = 0;
+    uint32_t seats = 0, unfinished = unfinished_members(h);
     EACH_SEAT (h, i)
-        seats |= (uint32_t)!host_keys_report(h, i).is_stored << i;
-    return seats ? seats : unfinished_members(h);
+        newest = MAX(newest, host_keys_report(h, i).trusted.version);
+    EACH_SEAT (h, i) {
+        const struct peer_host_keys report = host_keys_report(h, i);
+        bool lags = report.number < h->wanted_key || report.trusted.version < newest;
+        seats |= (uint32_t)(!report.is_stored || (h->wanted_key && lags)) << i;
+    }
+    return seats & unfinished ? seats & unfinished : unfinished;
 }
 
 void renewal_answer(struct renewal *r)

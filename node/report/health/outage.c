@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/text/advice.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
@@ -136,6 +137,9 @@ static const char *advise(const struct host *h, const struct outage *o, char out
     char names[ROSTER_NAMES_SIZE];
     uint32_t repairable = o->awaited & ~remedy_lost_logs(h);
     out[0] = '\0';
+    if (h->unlisted_ns && clock_now_ns() - h->unlisted_ns < PEER_IDLE_NS)
+        append(out, "hosts that joined in this one's absence are connecting. If paxfs status there "
+                    "shows a quorum, recover nothing, and replace this host. Otherwise ");
     if (remedy_suspects_recovery(h, ~o->reachable))
         append(out, "if a member now runs a recovered cluster, start no other host. Otherwise ");
     if (roster_connected_of(h, o->awaited & roster_data(h))) /* its store may still be readable */
