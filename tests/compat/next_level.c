@@ -12,7 +12,7 @@
 #include "consensus/state/membership.h"
 #include "fs/command.h"
 
-enum { MKDIR_NEXT = 100, OP_AT = 1, OP_BITS = 0x7f, FORMAT_NEXT = 7 };
+enum { MKDIR_NEXT = 100, OP_AT = 1, OP_BITS = 0x7f, FORMAT_NEXT = 8 };
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 size_t __real_fs_command_encode(const struct fs_command *c, void *bytes, size_t room);

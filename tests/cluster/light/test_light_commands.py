@@ -1,7 +1,7 @@
 """The commands that add, configure and report a light member, and those that it refuses."""
 import os, re, shutil, tempfile
 
-import outages, trees
+import outages, releases, trees
 import light_member as light
 from harness import MOUNT, PAXFS, check, run, test, wait_until
 from light_hosts import restart_daemon
@@ -108,7 +108,7 @@ def a_light_member_is_converted_by_removing_it_and_adding_a_full_one(c):
     shutil.rmtree(c.state(LIGHT))
     wait_until(lambda: not c.role("n4", 1), 10, "n4 is removed")
     token = light.invite(c, LIGHT)
-    check(light.invite(c, LIGHT) == token, "the same request gives another token")
+    check(releases.is_one_invitation(light.invite(c, LIGHT), token), "the same request makes another invitation")
     check_refused(c, 1, "already invited with a different role", "member", "add", "n4", "--learner")
     c.member(1, "remove", "n4")
     light.use_token(c, LIGHT, light.invite(c, LIGHT, "--learner"))
@@ -176,7 +176,7 @@ def light_members_leave_one_place_for_the_replacement_of_a_voter(c):
     light.join(c.up())
     tokens = [light.invite(c, k) for k in range(5, 18)] # with n1 and n4, 15 places
     check_refused(c, 1, "needed to replace a voter", "member", "add", "n18", "--light")
-    check(light.invite(c, 5) == tokens[0], "an open invitation is not printed again")
+    check(releases.is_one_invitation(light.invite(c, 5), tokens[0]), "an open invitation is not printed again")
     c.member(1, "remove", "n5")
     light.invite(c, 18)
     light.invite(c, 19, "--learner")

@@ -1,6 +1,7 @@
 """Administrative commands carry their conditions, and take no host name for a member."""
 import json, os
 
+import releases
 from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
 from joining import join
@@ -81,7 +82,7 @@ def a_replacement_is_one_step_and_is_degraded_until_the_host_joins(c):
     kill_third(c)
     token, second = run_late(c, "member replace n3 n3 --json", b"member_add", meanwhile)
     tokens = [token, json.loads(second)["token"], replace_third(c, 1)]
-    check(len(set(tokens)) == 1, "a repetition prints another token: %s" % tokens)
+    check(releases.is_one_invitation(*tokens), "a repetition makes another invitation: %s" % tokens)
     check(address not in token, "the token leads to the removed member: %s" % token)
     check(c.role("n3", 1) is None and unfinished(c, 1) == ["n3"], str(c.status(1)["reasons"]))
     paxfs(c, 1, "status", expect=1)

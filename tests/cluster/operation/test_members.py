@@ -139,7 +139,7 @@ def a_token_is_good_for_one_host_which_may_try_again(c):
     root = os.path.dirname(c.dir)
     token = json.loads(c.member(1, "add", "n4", "--json").output)["token"]
     again = json.loads(c.member(2, "add", "n4", "--json").output)["token"]
-    check(token == again, "asked again, another invitation: %s and %s" % (token, again))
+    check(releases.is_one_invitation(token, again), "asked again, another invitation: %s and %s" % (token, again))
     released = re.sub("check-[0-9a-f]*,", "", token) # made by version 0.1.0, it had no check
     secret = token.split(":")[2]
     mistyped = join(c, os.path.join(root, "bad"), 4, token.replace(secret, secret[::-1]), expect=1)
@@ -236,8 +236,7 @@ def a_node_down_while_gigabytes_are_written_catches_up_by_snapshot_and_stalls_no
     c.check_equal(60)
 
 
-@test(limit=180, alone=False)
-def a_node_away_while_all_it_knew_were_replaced_finds_its_way_back(c):
+def return_after_all_were_replaced(c):
     away = c.follower()
     c.kill(away)
     for k in [k for k in (1, 2, 3) if k != away]:
@@ -246,6 +245,24 @@ def a_node_away_while_all_it_knew_were_replaced_finds_its_way_back(c):
     with open(c.mnt(rest[0], "news"), "w") as f:
         f.write("all others are new")
     c.start(away)
+    return away, rest
+
+
+@test(limit=180, alone=False, unfinished=True)
+def a_node_that_knows_the_key_of_no_member_is_told_not_to_recover(c):
+    away, _ = return_after_all_were_replaced(c)
+    wait_until(lambda: any("recover nothing, and replace this host" in r["what_to_do"] for r in c.status(away)["reasons"]),
+               40, "n%d reports the hosts that it does not know" % away)
+    check(not c.status(away).get("leader"), "n%d follows a host whose key it does not know" % away)
+    c.kill(away)
+    c.replace(away)
+
+
+@test(limit=180, alone=False, up=False)
+def a_node_away_while_all_it_knew_were_replaced_finds_its_way_back(c):
+    """Only a shared key lets it recognize the new members."""
+    releases.stay_at_finished_level()
+    away, rest = return_after_all_were_replaced(c.up())
     wait_until(lambda: c.status(away).get("leader") in ["n%d" % k for k in rest], 40,
                "n%d follows one of those it has never met" % away)
     with open(c.mnt(away, "news")) as f:

@@ -3,6 +3,7 @@ import json, os, random, re, resource, shutil, socket, subprocess, threading, ti
 
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
 from kernels import system
+from releases import stay_at_finished_level
 from writers import Load
 
 MARK = b"The quick brown fox speaks in clear. "
@@ -118,8 +119,10 @@ def a_successful_rotation_has_revoked_the_key_of_an_unfinished_one_on_every_host
         check(len(keys(c, k)) == 1 and keys(c, k)[0] not in earlier, "n%d accepts an earlier key" % k)
 
 
-@test()
+@test(up=False)
 def a_new_key_comes_under_load_and_also_to_who_was_away(c):
+    stay_at_finished_level() # which has the shared key
+    c.up()
     old = keys(c, 1)
     shutil.copy(c.state(3, "keys"), c.state(3) + ".old")
     check(len(old) == 1 and keys(c, 2) == old and keys(c, 3) == old, "not one key to begin with")

@@ -8,7 +8,7 @@ from corruption import (LINES, SMALL, codes, environment, flip_all, flip_record_
                         write_file)
 from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
-from releases import finish, level, next_programs
+from releases import finish, level, next_programs, stay_at_finished_level
 from reports import doctor
 from writers import Load
 
@@ -278,6 +278,7 @@ def a_cluster_of_three_copies_gets_an_arbiter_and_a_third_copy_again(c):
 
 @test(up=False)
 def a_cluster_with_an_arbiter_is_upgraded_to_the_next_level(c):
+    stay_at_finished_level()
     a, b = begin(c)
     before, load = level(c, a), Load(c, (a, b))
     for k in a, b:

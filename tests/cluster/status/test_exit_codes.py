@@ -1,7 +1,7 @@
 """A command that exits with 0 has had its effect, now or earlier. test_every_command.py has the wrong arguments."""
 import fcntl, json, os, signal, subprocess
 
-import outages
+import outages, releases
 from harness import PAXFS, Cluster, check, free_port, run, test, wait_end, wait_until
 from joining import join
 from late_requests import run_late
@@ -19,7 +19,7 @@ def invite(c, k, name):
 @test()
 def a_removal_succeeds_only_for_a_name_that_the_cluster_has_had(c):
     c.dev("remove", "n3")
-    check(invite(c, 1, "guest") == invite(c, 2, "guest"), "the repetition has printed another token")
+    check(releases.is_one_invitation(invite(c, 1, "guest"), invite(c, 2, "guest")), "the repetition is another invitation")
     c.member(1, "remove", "guest")
     for k in 1, 2:
         for words in ("remove", "n3"), ("remove", "guest"), ("replace", "n3", "n2"):
@@ -72,8 +72,10 @@ def a_leader_transfer_succeeds_only_when_another_voter_leads(c):
     check(c.leader() != leader, "n%d still leads" % leader)
 
 
-@test(nodes=1)
+@test(nodes=1, up=False)
 def upgrade_finish_fails_while_the_daemon_lacks_the_installed_feature_level(c):
+    releases.stay_at_finished_level()
+    c.up()
     newer = dict(os.environ, PAXFS_UNFINISHED="1")
     says(paxfs(c, 1, "upgrade", "finish", env=newer, expect=1), "paxfs restart")
     says(paxfs(c, 1, "upgrade", "finish"), "the upgrade is finished")

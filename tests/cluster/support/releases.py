@@ -89,6 +89,12 @@ def stay_at_finished_level() -> None:
     os.environ.pop("PAXFS_UNFINISHED", None)
 
 
+def is_one_invitation(*tokens: str) -> bool:
+    """A repeated request prints the same token, unless tokens name keys: then each has a secret of its own."""
+    secrets, rests = zip(*((fields.pop(2), tuple(fields[:3])) for fields in (t.split(":") for t in tokens)))
+    return len(set(rests)) == 1 and (len(set(secrets)) == len(tokens) if ":keys-" in tokens[0] else len(set(tokens)) == 1)
+
+
 def check_no_quarantine(c: harness.Cluster) -> None:
     for k in c.numbers():
         check("event=quarantined" not in c.log(k), "n%d was in quarantine" % k)
