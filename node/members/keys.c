@@ -238,7 +238,7 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
         admin_reply_error(r, "a key change is already in progress on this host; wait for it, then "
                              "run the command again");
     } else if (h->config.keys.shared.count == 0) {
-        renewal_on_request(&k->renewal, r);
+        k->renewal.request = r;
         follow(k);
     } else if (is_rising(h)) {
         admin_reply_error(r, FORMATTED("the hosts are still exchanging their own keys, which then "

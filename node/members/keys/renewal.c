@@ -2,11 +2,15 @@
 
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/keys/host_keys.h"
 #include "node/members/members.h"
+
+/* A member reconnects sooner than this when its key has changed. */
+constexpr uint64_t ABSENT_NS = 2 * NS_PER_S;
 
 /* ---- the own key ---- */
 
@@ -113,7 +117,9 @@ static uint32_t absent_members(const struct host *h)
     struct transport_peer_view view;
     uint32_t seats = 0;
     EACH_SEAT (h, i)
-        seats |= (uint32_t)!roster_connected(h, i, &view) << i;
+        if (!roster_connected(h, i, &view) && view.missed_ns &&
+            clock_now_ns() - view.missed_ns >= ABSENT_NS)
+            seats |= UINT32_C(1) << i;
     return seats;
 }
 
@@ -171,15 +177,6 @@ static void begin_when_all_have_reported(struct host *h)
     host_keys_send(h);
 }
 
-void renewal_on_request(struct renewal *r, struct admin_request *request)
-{
-    r->request = request;
-    if (absent_members(r->host))
-        renewal_answer(r);
-    else
-        renewal_advance(r);
-}
-
 void renewal_advance(struct renewal *r)
 {
     struct host *h = r->host;
@@ -192,6 +189,7 @@ void renewal_advance(struct renewal *r)
         if (host_is_serving(h))
             register_keys(r);
     }
-    if (r->request && (unfinished_members(h) == 0 || admin_request_is_overdue(r->request)))
+    if (r->request &&
+        (unfinished_members(h) == 0 || absent_members(h) || admin_request_is_overdue(r->request)))
         renewal_answer(r);
 }

@@ -14,10 +14,8 @@ struct renewal {
     struct admin_request *request; /* of `paxfs keys rotate`, or nullptr */
 };
 
-/* Takes the next step, if one is due. */
+/* Takes the next step, if one is due. To begin a rotation, first set `request`. */
 void renewal_advance(struct renewal *r);
-/* `paxfs keys rotate` */
-void renewal_on_request(struct renewal *r, struct admin_request *request);
 /* Answers the request with the members that have not finished. */
 void renewal_answer(struct renewal *r);
 /* Returns the members that have not stored the next key of this host. */

@@ -14,8 +14,15 @@ def only_at(token, address):
 
 
 def keys(state):
+    """What the host has received from the cluster: the shared keys, or the members' public keys."""
     path = Path(state, "keys")
-    return re.findall(r"^key=.*$", path.read_text(), re.M) if path.exists() else []
+    text = path.read_text() if path.exists() else ""
+    return re.findall(r"^member=.*$" if text.startswith("version=2") else r"^key=.*$", text, re.M)
+
+
+def spent(token, cause="the token is used up"):
+    """A token that names keys is spent by the join, so nothing that happens later changes the refusal."""
+    return "another host has joined as" if ":keys-" in token else cause
 
 
 def address(c, k):
@@ -28,7 +35,7 @@ def begin_join(c, k, kind):
     token, copy = invite(c, k, kind), os.path.join(c.dir, "copy%d" % k)
     prepare_node(c, k)
     join(c, c.state(k), k, only_at(token, "127.0.0.%d:%d" % (k, c.port)), expect=1) # no daemon listens there yet
-    shutil.copytree(c.state(k), copy)
+    shutil.copytree(c.state(k), copy, ignore=shutil.ignore_patterns("keys"))
     return token, copy
 
 
@@ -74,7 +81,7 @@ def check_token_is_spent(c, k, kind):
     for voter in range(1, c.nodes + 1):
         run(PAXFS, "start", "--state", c.state(voter))
     c.leader()
-    check_refused(c, k, token, copy, "the token is used up")
+    check_refused(c, k, token, copy, spent(token))
     check_refused(c, k, token, image, "no longer accepts the state directory")
     output = run(PAXFS, "doctor", token, expect=None).output
     check("the cluster has" not in output and "not compared" in output, output)
@@ -89,7 +96,7 @@ def the_used_token_of_a_voter_obtains_nothing(c):
     start(c, 2)
     wait_until(lambda: c.role("n2", 1) == "voter", 30, "n2 votes")
     output = join(c, copy, 9, token, expect=1).output
-    check("the token is used up" in output and not keys(copy), output)
+    check(spent(token) in output and not keys(copy), output)
     check(address(c, 2) == "127.0.0.2:%d" % c.port, "the token has changed the address")
 
 
@@ -117,7 +124,7 @@ def the_used_token_of_an_arbiter_that_does_not_vote_yet_obtains_nothing(c):
     c.leader()
     wait_until(lambda: has_position(c, 2, "n3"), 20, "n2 has learned of it from n1")
     check(c.role("n3", 1) == "learner", "n3 votes")
-    check_refused(c, 3, token, copy, "the token is used up")
+    check_refused(c, 3, token, copy, spent(token))
     join(c, c.state(3), 3, token)
 
 
@@ -140,6 +147,7 @@ def a_member_that_is_behind_does_not_act_on_a_used_token(c):
 @test(nodes=1, verify=False)
 def an_interrupted_join_is_finished_after_a_key_change_and_at_another_address(c):
     token, copy = begin_join(c, 2, "--learner")
+    shutil.copytree(c.state(2), copy, dirs_exist_ok=True)
     join(c, copy, 9, token) # node 2 itself has missed the reply
     check("n2" in run(PAXFS, "keys", "rotate", "--state", c.state(1), expect=1).output, "the rotation has ended")
     join(c, c.state(2), 2, token)
@@ -155,7 +163,7 @@ def the_token_of_a_host_that_has_never_started_expires(c):
     token, copy = begin_join(c, 2, "--learner")
     join(c, c.state(2), 2, token)
     set_clock(c, 1, 25 * HOUR)
-    check_refused(c, 2, token, copy, "the token has expired")
+    check_refused(c, 2, token, copy, spent(token, "the token has expired"))
     invite(c, 3, "--learner") # takes the place of the expired invitation
     join(c, c.state(2), 2, token)
 
