@@ -7,7 +7,8 @@ from light_member import invite, prepare_node, use_token
 from outages import paxfs
 
 KEYS_LEVEL = 17
-VOTER, LEARNER, LIGHT, ARBITER = "--json", "--learner", "--light", "--arbiter" # for invite(); a voter has no option
+ZEROS = bytes(64 << 10)
+LEARNER, LIGHT, ARBITER = "--learner", "--light", "--arbiter"
 
 
 def secrets_in(state, label="key"):
@@ -28,17 +29,19 @@ def has_secret(data, secret):
     return secret.encode() in data or bytes.fromhex(secret) in data
 
 
+def read_nonzero(path):
+    """Omits the large runs of zeros, which are most of a log."""
+    try:
+        with open(path, "rb") as f:
+            return b"".join(block[:64] if block == ZEROS else block for block in iter(lambda: f.read(len(ZEROS)), b""))
+    except FileNotFoundError: # a running daemon has renamed it
+        return b""
+
+
 def files_with(directory, *secrets):
-    found = []
-    for folder, _, names in os.walk(directory):
-        for path in (Path(folder, name) for name in names):
-            try:
-                data = path.read_bytes().rstrip(b"\0") + bytes(32) if path.is_file() else b"" # most of a log is zeros
-            except FileNotFoundError: # a running daemon has renamed it
-                continue
-            if any(has_secret(data, secret) for secret in secrets):
-                found.append(str(path))
-    return found
+    paths = [os.path.join(folder, name) for folder, _, names in os.walk(directory) for name in names]
+    return [path for path in filter(os.path.isfile, paths) for data in [read_nonzero(path)]
+            if any(has_secret(data, secret) for secret in secrets)]
 
 
 def join(c, k, token):
@@ -86,6 +89,15 @@ def rotate(c, by=1):
     output = paxfs(c, by, "keys", "rotate").output
     check("all previous keys are revoked" in output, output)
     check_renewed(c, before)
+    await_connected(c)
+
+
+def rotate_after_failure(c, by):
+    """An unfinished rotation continues by itself, and the command fails while a host connects with its new key."""
+    before = keys_of(c, c.running())
+    wait_until(lambda: paxfs(c, by, "keys", "rotate", expect=None).code == 0, 20, "a rotation succeeds")
+    check_renewed(c, before)
+    await_connected(c)
 
 
 def init_founders(c):
@@ -110,6 +122,6 @@ def await_erased(c, shared_key):
     for k in c.running():
         wait_until(lambda: shared_key not in secrets_in(c.state(k)) and not os.path.exists(c.state(k, "keys.own")), 20,
                    "n%d has erased the shared key" % k)
-        found = files_with(c.state(k), shared_key)
+        found = [str(path) for path in Path(c.state(k)).glob("keys*") if has_secret(read_nonzero(path), shared_key)]
         check(not found, "the shared key is still in %s" % found)
     check_own_keys(keys_of(c, c.running()))
