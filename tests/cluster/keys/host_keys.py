@@ -82,6 +82,7 @@ def check_renewed(c, before):
     check_own_keys(after)
     for k in before:
         check(after[k][0] not in before[k], "n%d still uses its previous key" % k)
+        check(not os.path.exists(c.state(k, "keys.own")), "n%d has kept its first key" % k)
 
 
 def rotate(c, by=1):
@@ -120,8 +121,7 @@ def init_founder(c, k, state):
 def await_erased(c, shared_key):
     """Waits until each running host has stored a key of its own instead."""
     for k in c.running():
-        wait_until(lambda: shared_key not in secrets_in(c.state(k)) and not os.path.exists(c.state(k, "keys.own")), 20,
-                   "n%d has erased the shared key" % k)
+        wait_until(lambda: shared_key not in secrets_in(c.state(k)), 20, "n%d has erased the shared key" % k)
         found = [str(path) for path in Path(c.state(k)).glob("keys*") if has_secret(read_nonzero(path), shared_key)]
         check(not found, "the shared key is still in %s" % found)
     check_own_keys(keys_of(c, c.running()))

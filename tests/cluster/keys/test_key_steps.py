@@ -1,13 +1,13 @@
 """A daemon is killed before each change of its key files (base/fault.h) while the cluster forms, rises or rotates.
 
-Needs a debug build of the daemon for that host."""
-import collections, concurrent.futures, functools, itertools, os, subprocess
+With --long, it is killed at every occurrence of each step. Needs a debug build of the daemon for that host."""
+import collections, concurrent.futures, functools, itertools, os, random, subprocess
 
-import seeds
+import harness, seeds
 from disk_copies import write_news
 from harness import REPOSITORY, check, note, test, wait_until
-from host_keys import (await_connected, await_erased, check_renewed, init_founders, keys_of, rotate,
-                       rotate_after_failure, secrets_in)
+from host_keys import (await_connected, await_erased, check_renewed, init_founders, keys_of, rotate_after_failure,
+                       secrets_in)
 from lone_daemons import start_daemon, stop_daemon
 from outages import paxfs
 from shared_key import await_risen, programs_without_own_keys, read_shared_key, upgrade
@@ -18,6 +18,7 @@ DEBUG_DAEMON = os.path.join(REPOSITORY, "build", "debug", "bin", "paxfsd")
 # The last step follows each write of `keys` that has no shared key.
 KEY_STEPS = "rename:keys", "remove:keys.own"
 FIRST_KEY_STEPS = "rename:config", "rename:keys.own", *KEY_STEPS
+USUAL_COUNT = 4 # of the occurrences of a step
 
 
 class Victim:
@@ -54,9 +55,7 @@ class Victim:
             start_daemon(self.c, self.k)
 
     def await_own_key(self):
-        state = self.c.state(self.k)
-        self.wait_until(lambda: b"\nmember=" in read(state + "/keys") and not os.path.exists(state + "/keys.own"),
-                        "n%d stores its own key" % self.k)
+        self.wait_until(lambda: b"\nmember=" in read(self.c.state(self.k, "keys")), "n%d stores its own key" % self.k)
 
     def await_role(self, is_leader):
         def has_role():
@@ -71,14 +70,15 @@ class Victim:
 
 
 def kill_at_each(steps, attempt):
-    """Calls @attempt(step, count) with growing counts, until the Victim that it returns has survived."""
+    """@attempt(step, count) returns its Victim. A short run kills at one random occurrence of each step."""
     kills = collections.Counter()
     for step in steps:
-        for count in itertools.count(1):
+        for count in itertools.count(1) if harness.LONG else range(random.randint(1, USUAL_COUNT), 0, -1):
             print(step, count, flush=True)
-            if not attempt(step, count).was_killed:
+            was_killed = attempt(step, count).was_killed
+            kills[step] += was_killed
+            if was_killed != harness.LONG:
                 break
-            kills[step] += 1
         check(kills[step], "the daemon never reached the step %s" % step)
     note(", ".join("%s %d" % item for item in kills.items()))
 
@@ -95,7 +95,7 @@ def check_forming(c, k):
         victim.disarm()
         await_connected(c)
         await_erased(c, key)
-        rotate(c)
+        rotate_after_failure(c, 1)
         c.check_no_assertion()
         return victim
     kill_at_each(FIRST_KEY_STEPS, attempt)
@@ -133,7 +133,7 @@ def rise_with_kill(c, is_leader, step, count):
     victim.disarm()
     await_connected(c)
     await_risen(c, key)
-    rotate(c)
+    rotate_after_failure(c, 1)
     load.await_progress(5)
     load.end()
     load.check_kept(2)

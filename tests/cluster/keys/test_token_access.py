@@ -112,7 +112,7 @@ def make_secrets(c):
               "the repeated token": invite(c, 5, LEARNER)}
     secrets = {name: token_secret(token) for name, token in tokens.items()}
     secrets.update({"the old key of n%d" % k: secrets_in(c.state(k))[0] for k in c.running()})
-    rotate(c)
+    paxfs(c, 1, "keys", "rotate")
     return secrets | {"the key of n%d" % k: secrets_in(c.state(k))[0] for k in c.running()}
 
 
