@@ -95,7 +95,7 @@ def remove_unnoticed(c, k, offline):
     news = write_news(c, others[0])
     hold_back(c, offline, others)
     start_daemon(c, offline)
-    wait_until(lambda: is_connected(c, offline, k), 30, "n%d, which cannot know of the removal, accepts n%d" % (offline, k))
+    wait_until(lambda: is_connected(c, offline, k), 30, "n%d accepts the removed n%d" % (offline, k))
     return others, *news
 
 

@@ -27,9 +27,10 @@ class Victim:
     def __init__(self, c, k, step, count):
         self.c, self.k = c, k
         self.was_killed = self.has_missed_rise = False
+        environment = dict(os.environ, PAXFS_FAULT="%s,%d" % (step, count), PAXFS_HOLDER="off")
         with open(c.log_path(k), "a") as log:
-            self.process = subprocess.Popen([DEBUG_DAEMON, "--state", c.state(k), "--foreground"], stdout=log, stderr=log,
-                                            env=dict(os.environ, PAXFS_FAULT="%s,%d" % (step, count), PAXFS_HOLDER="off"))
+            self.process = subprocess.Popen([DEBUG_DAEMON, "--state", c.state(k), "--foreground"], stdout=log,
+                                            stderr=log, env=environment)
 
     def restart_if_killed(self):
         if not self.was_killed and self.process.poll() is not None:
@@ -125,8 +126,8 @@ def rise_with_kill(c, is_leader, step, count):
     load.await_progress(5)
     has_risen = paxfs(c, c.leader(), "upgrade", "finish", expect=None).code == 0
     if has_risen:
-        wait_until(lambda: victim.process.poll() or key not in secrets_in(c.state(1)), 20, "n1 stores its keys, or ends")
-        wait_until(lambda: not any(key in secrets_in(c.state(k)) for k in (2, 3)), 20, "the others erase the shared key")
+        wait_until(lambda: victim.process.poll() or key not in secrets_in(c.state(1)), 20, "n1 has risen or ended")
+        wait_until(lambda: not any(key in secrets_in(c.state(k)) for k in (2, 3)), 20, "n2 and n3 have risen")
     victim.has_missed_rise = has_risen and key in secrets_in(c.state(1))
     wait_until(lambda: victim.run(2, "upgrade", "finish").code == 0, 30, "the rise")
     victim.await_own_key()

@@ -16,7 +16,7 @@ SHORT_KINDS = 4
 class RotatingRound(Round):
     def inject(self):
         """A healthy host rotates all the time. The command may fail, but must succeed after the fault."""
-        if MEMBERSHIP & set(self.faults.values()): # it is refused in the moment in which a voter connects with its new key
+        if MEMBERSHIP & set(self.faults.values()): # refused while a voter connects with its new key
             return super().inject()
         by = self.random.choice([k for k in self.c.data_hosts() if k not in self.faults])
 

@@ -139,7 +139,7 @@ def a_disk_contains_no_token_and_no_key_of_another_host(c):
     for k in c.running():
         c.stop(k)
     for k in c.numbers():
-        check(files_with(c.node(k), secrets["the key of n%d" % k]) == [c.state(k, "keys")], "not only `keys` has the key")
+        check(files_with(c.node(k), secrets["the key of n%d" % k]) == [c.state(k, "keys")], "not just in `keys`")
         found = files_with(c.node(k), *(secret for name, secret in secrets.items() if not name.endswith("of n%d" % k)))
         check(not found, "%s contain a token or the key of another host" % found)
 
