@@ -94,7 +94,7 @@ def rotate(c, by=1):
 
 
 def rotate_after_failure(c, by):
-    """An unfinished rotation continues by itself, and the command fails while a host connects with its new key."""
+    """Repeats the command, which fails while a host is still recovering from a fault."""
     before = keys_of(c, c.running())
     wait_until(lambda: paxfs(c, by, "keys", "rotate", expect=None).code == 0, 20, "a rotation succeeds")
     check_renewed(c, before)

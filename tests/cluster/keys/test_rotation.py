@@ -3,8 +3,7 @@ import os, shutil, signal
 
 from disk_copies import write_news
 from harness import check, test, wait_until
-from host_keys import (ARBITER, LEARNER, LIGHT, add, await_connected, check_own_keys, keys_of, rotate,
-                       rotate_after_failure, secrets_in)
+from host_keys import ARBITER, LEARNER, LIGHT, add, await_connected, check_own_keys, keys_of, rotate, secrets_in
 from light_member import invite, prepare_node
 from outages import paxfs
 from rejoining import await_back, member
@@ -55,7 +54,7 @@ def a_rotation_fails_and_names_the_member_with_a_frozen_disk(c):
     check_rotation_fails(c, 1, 3)
     unfinished = keys_of(c, (1, 2, 3))
     c.thaw_disk(3)
-    rotate_after_failure(c, 2)
+    rotate(c, by=2)
     for k, keys in unfinished.items():
         check(secrets_in(c.state(k))[0] not in keys, "n%d uses a key that existed before the second command" % k)
 
@@ -67,7 +66,7 @@ def a_rotation_succeeds_once_the_missing_member_is_removed(c):
     check_rotation_fails(c, 1, 4)
     c.kill(4)
     c.member(1, "remove", "n4")
-    rotate_after_failure(c, 1)
+    rotate(c)
 
 
 @test(nodes=1, unfinished=True)
