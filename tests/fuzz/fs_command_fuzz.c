@@ -23,7 +23,7 @@ enum { OP_CODES = 128 };
 
 static struct {
     uint64_t accepted, refused, outcomes, stripped_copies, changes_in_write_behind, late_changes;
-    uint64_t ops[OP_CODES];
+    uint64_t joins_with_key, ops[OP_CODES];
 } reached;
 
 static void check_views(const struct fs_command *c, const uint8_t *bytes, size_t size)
@@ -62,6 +62,17 @@ static void check_ahead(const struct fs_command *ahead)
         ASSERT(size > 0 && memcmp(again, ahead->data, size) == 0);
     }
     ASSERT(size == ahead->data_size);
+}
+
+/* fs/apply copies these fields into arrays. */
+static void check_member(const struct fs_command *c)
+{
+    const bool has_key = c->op == FS_JOIN && c->data_size == SECRET_SIZE + KEY_ID_SIZE;
+    reached.joins_with_key += has_key;
+    if (c->op == FS_INVITE || c->op == FS_JOIN || c->op == FS_ADD_TOKEN)
+        ASSERT((c->data_size == SECRET_SIZE || has_key) && c->name_size <= MEMBER_NAME_MAX);
+    if (c->op == FS_SET_KEYS)
+        ASSERT(c->data_size == sizeof(struct public_keys));
 }
 
 struct file_data {
@@ -132,8 +143,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         check_views(&c, bytes, size);
         if (c.op == FS_AHEAD)
             check_ahead(&c);
-        if (c.op == FS_INVITE || c.op == FS_JOIN)
-            ASSERT(c.data_size == SECRET_SIZE && c.name_size <= MEMBER_NAME_MAX);
+        check_member(&c);
         size_t encoded = fs_command_encode(&c, again, sizeof again);
         ASSERT(encoded == size);
         ASSERT(memcmp(again, bytes, size) == 0);
@@ -191,11 +201,12 @@ static bool is_op(unsigned code)
 /* A command of any operation, including those that no history has. */
 static struct fs_command command_of_any_op(struct prng *prng)
 {
-    static const char text[] = "10.0.0.1:7600", secret[] = "0123456789abcdef";
+    static const char text[] = "10.0.0.1:7600", secret[] = "0123456789abcdefABCDEFGHIJKLMNOP";
     unsigned code;
     do
         code = (unsigned)prng_below(prng, OP_CODES);
     while (!is_op(code));
+    const bool has_key = code == FS_SET_KEYS || (code == FS_JOIN && prng_below(prng, 2));
     return (struct fs_command){
         .op = (enum fs_op)code,
         .has_service = fs_op_is_fenceable((enum fs_op)code) && prng_below(prng, 2),
@@ -206,7 +217,7 @@ static struct fs_command command_of_any_op(struct prng *prng)
         .new_name = text,
         .new_name_size = 1 + (uint32_t)prng_below(prng, sizeof text - 1),
         .data = secret,
-        .data_size = SECRET_SIZE,
+        .data_size = has_key ? SECRET_SIZE + KEY_ID_SIZE : SECRET_SIZE,
     };
 }
 
@@ -257,6 +268,7 @@ static bool has_reached_minimums(void)
     EXPECT_REACHED(stripped_copies, 1000);
     EXPECT_REACHED(changes_in_write_behind, 10000);
     EXPECT_REACHED(late_changes, 100);
+    EXPECT_REACHED(joins_with_key, 10);
     return reached_all();
 }
 

@@ -38,7 +38,7 @@ void net_init(struct net *net, uint32_t count)
     signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     uv_loop_init(&net->loop);
     tick_clock_open(&net->clock, &net->loop);
-    net->keys = (struct credentials){.shared = {.count = 1, .keys = {{.number = 1, .bytes = "of the tests"}}}};
+    net->keys.shared = (struct keyring){1, {{.number = 1, .bytes = "of the tests"}}};
     net->security = security_new(NULL, NULL);
     ASSERT(net->security);
     security_set_keys(net->security, &net->keys);
@@ -82,6 +82,12 @@ static const char *on_unknown(void *context, const struct peer_hello *h)
     struct net_node *n = context;
     ASSERT(h->node_id);
     return n->unknown;
+}
+
+static bool has_retired(void *context, uint64_t node_id)
+{
+    const struct net_node *n = context;
+    return node_id == n->retired;
 }
 
 static void on_join(void *context, struct join_request *r, const struct peer_join *join)
@@ -165,8 +171,15 @@ void net_open(struct net *net, uint32_t index)
     memcpy(c.members, net->members, sizeof c.members);
     while (c.members[c.self].node_id != index + 1)
         c.self++;
-    c.callbacks = (struct transport_callbacks){
-        n, on_hello, on_unknown, NULL, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL, NULL};
+    c.callbacks = (struct transport_callbacks){.context = n,
+                                               .on_hello = on_hello,
+                                               .on_unknown = on_unknown,
+                                               .has_retired = has_retired,
+                                               .on_join = on_join,
+                                               .on_state = on_state,
+                                               .on_message = on_message,
+                                               .on_refused = on_refused,
+                                               .find_invitation = find_invitation};
     c.fill_hello = fill_hello;
     int rc = transport_open(&net->loop, &c, &n->transport);
     ASSERT(rc == 0);
@@ -235,6 +248,14 @@ void raw_connect_with(struct raw *r, struct net *net, uint32_t to, const struct 
 {
     raw_connect_plain(r, net, to);
     r->channel = channel_new(net->security, secret);
+    ASSERT(r->channel);
+}
+
+void raw_connect_as(struct raw *r, struct net *net, uint32_t to, const struct credentials *keys)
+{
+    raw_connect_plain(r, net, to);
+    security_set_keys(net->security, keys);
+    r->channel = channel_new_with_own_key(net->security);
     ASSERT(r->channel);
 }
 

@@ -19,6 +19,7 @@ struct net_node {
     const char *refuses; /* answer of on_hello ... */
     uint32_t admits;     /* ... but for these; mask */
     const char *unknown; /* answer of on_unknown */
+    uint64_t retired;    /* the node ID for which has_retired answers true */
     uint32_t connected;  /* mask */
     uint32_t hellos, ups, downs;
     uint64_t received[MEMBERS_MAX];            /* messages, by the sender's seat */
@@ -81,6 +82,8 @@ void raw_connect(struct raw *r, struct net *net, uint32_t to);
 void raw_connect_plain(struct raw *r, struct net *net, uint32_t to);
 /* Proves to know @secret rather than the net's key. */
 void raw_connect_with(struct raw *r, struct net *net, uint32_t to, const struct secret *secret);
+/* Proves the own key of @keys, which replace those of all raw sockets. */
+void raw_connect_as(struct raw *r, struct net *net, uint32_t to, const struct credentials *keys);
 int raw_listen(const char *address);
 bool raw_accept(struct raw *r, struct net *net, int listener);
 /* Sends all, turning the loop as needed; false when the other side hung up first. */

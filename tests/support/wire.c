@@ -211,7 +211,8 @@ static void fill_joining(struct peer_message *m, struct prng *r)
     struct peer_join *join = &m[WIRE_JOIN].join;
     m[WIRE_JOIN].kind = PEER_JOIN;
     *join = (struct peer_join){PROTOCOL, UINT32_MAX, any_u64(r), any_u64(r) | 1, {0},
-                               "n9",     "",         6,          UINT32_MAX,     UINT64_MAX, {{0}}};
+                               "n9",     "",         6,          UINT32_MAX,     UINT64_MAX,
+                               {}};
     for (uint32_t i = 0; i < SECRET_SIZE; i++)
         join->secret[i] = (uint8_t)prng_next(r);
     memset(join->address, '1', ADDRESS_MAX);
@@ -239,6 +240,34 @@ static void fill_keys(struct wire_samples *s, struct prng *r)
             k->keys[k->count].bytes[i] = (uint8_t)prng_next(r);
     }
     s->messages[WIRE_JOINED].joined.keys = *k;
+}
+
+static void fill_key_id(struct key_id *id, struct prng *r)
+{
+    for (size_t i = 0; i < KEY_ID_SIZE; i++)
+        id->bytes[i] = (uint8_t)prng_next(r);
+}
+
+static void fill_host_keys(struct wire_samples *s, struct prng *r)
+{
+    struct peer_host_keys *k = &s->messages[WIRE_HOST_KEYS].host_keys;
+    s->messages[WIRE_HOST_KEYS].kind = PEER_HOST_KEYS;
+    k->number = any_u64(r) | 1;
+    k->wanted = any_u64(r);
+    k->is_stored = true;
+    fill_key_id(&k->own.key, r);
+    fill_key_id(&k->own.next, r);
+    k->trusted.version = any_u64(r) | 1;
+    k->trusted.count = s->holder_count;
+    for (uint32_t i = 0; i < k->trusted.count; i++) {
+        k->trusted.at[i].node = any_u64(r) | 1;
+        if (i % 3 != 2) /* otherwise it is excluded */
+            fill_key_id(&k->trusted.at[i].keys.key, r);
+        if (i % 3 == 0)
+            fill_key_id(&k->trusted.at[i].keys.next, r);
+    }
+    s->messages[WIRE_JOINED].joined.member_keys = k->trusted;
+    fill_key_id(&s->messages[WIRE_JOIN].join.key, r);
 }
 
 static void fill_snapshot(struct wire_samples *s, uint32_t size, struct prng *r)
@@ -400,6 +429,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     fill_examined(s, command_size, &r);
     fill_trace(m, &r);
     fill_report(s, command_size, &r);
+    fill_host_keys(s, &r);
     return s;
 }
 
@@ -421,7 +451,7 @@ struct frame *wire_frame_of(const void *bytes, size_t size)
 
 struct frame *wire_frame(const struct peer_message *m)
 {
-    return wire_frame_at(m, LEVEL_FINISHED);
+    return wire_frame_at(m, LEVEL_BEGUN);
 }
 
 struct frame *wire_frame_at(const struct peer_message *m, uint32_t level)
@@ -633,7 +663,7 @@ static bool same_join(const struct peer_join *a, const struct peer_join *b)
            a->cluster_id == b->cluster_id && a->node_id == b->node_id &&
            memcmp(a->secret, b->secret, sizeof a->secret) == 0 && strcmp(a->name, b->name) == 0 &&
            strcmp(a->address, b->address) == 0 && a->former == b->former && a->level == b->level &&
-           a->capacity == b->capacity;
+           a->capacity == b->capacity && key_id_equals(&a->key, &b->key);
 }
 
 static bool same_keys(const struct keyring *a, const struct keyring *b)
@@ -644,6 +674,20 @@ static bool same_keys(const struct keyring *a, const struct keyring *b)
     return a->count == b->count;
 }
 
+static bool same_key_list(const struct key_list *a, const struct key_list *b)
+{
+    for (uint32_t i = 0; a->count == b->count && i < a->count; i++)
+        if (a->at[i].node != b->at[i].node || !public_keys_equal(&a->at[i].keys, &b->at[i].keys))
+            return false;
+    return a->version == b->version && a->count == b->count;
+}
+
+static bool same_host_keys(const struct peer_host_keys *a, const struct peer_host_keys *b)
+{
+    return a->number == b->number && a->wanted == b->wanted && a->is_stored == b->is_stored &&
+           public_keys_equal(&a->own, &b->own) && same_key_list(&a->trusted, &b->trusted);
+}
+
 static bool same_joined(const struct peer_joined *a, const struct peer_joined *b)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
@@ -652,7 +696,8 @@ static bool same_joined(const struct peer_joined *a, const struct peer_joined *b
             strcmp(a->members[i].name, b->members[i].name) != 0 ||
             strcmp(a->members[i].address, b->members[i].address) != 0)
             return false;
-    return strcmp(a->refused, b->refused) == 0 && same_keys(&a->keys, &b->keys);
+    return strcmp(a->refused, b->refused) == 0 && same_keys(&a->keys, &b->keys) &&
+           same_key_list(&a->member_keys, &b->member_keys);
 }
 
 static bool same_bytes(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t b_size)
@@ -756,7 +801,7 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
     case PEER_KEYS:
         return same_keys(&a->keys, &b->keys);
     case PEER_HOST_KEYS:
-        return false;
+        return same_host_keys(&a->host_keys, &b->host_keys);
     case PEER_MEMBERS:
         return a->members.size == b->members.size &&
                (a->members.size == 0 ||
@@ -1005,6 +1050,16 @@ static const char *bad_join(const struct peer_join *j)
     return bad_word(j->address, sizeof j->address) ? "a joiner's address" : NULL;
 }
 
+static const char *bad_key_list(const struct key_list *l)
+{
+    if (l->count > MEMBERS_MAX)
+        return "a count of listed keys";
+    for (uint32_t i = 0; i < l->count; i++)
+        if (l->at[i].node == 0)
+            return "the node of a listed key";
+    return NULL;
+}
+
 static const char *bad_joined(const struct peer_joined *j)
 {
     if (bad_text(j->refused, sizeof j->refused))
@@ -1016,7 +1071,7 @@ static const char *bad_joined(const struct peer_joined *j)
             bad_word(j->members[i].address, sizeof j->members[i].address))
             return "a member joined";
     }
-    return keyring_is_valid(&j->keys) ? NULL : "the keys for who joined";
+    return keyring_is_valid(&j->keys) ? bad_key_list(&j->member_keys) : "the keys for who joined";
 }
 
 static const char *bad_view(const uint8_t *bytes, uint32_t size, uint32_t size_max,
@@ -1084,7 +1139,7 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
     case PEER_HOST_KEYS:
-        return NULL;
+        return m->host_keys.number ? bad_key_list(&m->host_keys.trusted) : "number";
     case PEER_MEMBERS:
         return bad_view(m->members.bytes, m->members.size, MEMBERSHIP_ENCODED_MAX, f);
     case PEER_DIFF_GET:

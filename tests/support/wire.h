@@ -39,6 +39,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_CHUNK_GET,
                    WIRE_CHUNK,
                    WIRE_STUBS_GET,
+                   WIRE_HOST_KEYS,
                    WIRE_SAMPLES
 };
 
@@ -63,7 +64,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
 void wire_samples_free(struct wire_samples *s);
 
 /* @m as a frame, without its prefix; one reference. */
-struct frame *wire_frame(const struct peer_message *m); /* as of LEVEL_FINISHED */
+struct frame *wire_frame(const struct peer_message *m); /* with all fields */
 struct frame *wire_frame_at(const struct peer_message *m, uint32_t level);
 /* With at most the first @field_count fields, as a peer at a lower feature level sends it. */
 struct frame *wire_frame_cut(const struct peer_message *m, uint32_t field_count);

@@ -449,6 +449,23 @@ static void reinvite_light_learner(struct episodes *e)
     STEP(e, 1, .op = FS_UNINVITE, DATA(h.secret));
 }
 
+static void join_with_key_and_rotate(struct episodes *e)
+{
+    struct host h = host_of(unique(e));
+    const struct key_id key = {{1}}, next = {{2}};
+    STEP(e, 1, .op = FS_INVITE, NAME(h.name.chars), DATA(h.secret), .good_for_ns = HOUR_NS);
+    h.secret[1]++;
+    STEP(e, 2, .op = FS_ADD_TOKEN, NAME(h.name.chars), DATA(h.secret));
+    struct key_id token_and_key[] = {{}, key};
+    memcpy(token_and_key[0].bytes, h.secret, SECRET_SIZE);
+    STEP(e, 2, .op = FS_JOIN, .node = h.node, NAME(h.name.chars), ADDRESS(h.address.chars),
+         DATA(token_and_key), .level = level_known());
+    const struct public_keys both = {key, next}, renewed = {.key = next};
+    STEP(e, 1, .op = FS_SET_KEYS, .node = h.node, DATA(both));
+    STEP(e, 1, .op = FS_SET_KEYS, .node = h.node, DATA(renewed));
+    STEP(e, 1, .op = FS_REMOVE, .node = h.node);
+}
+
 static void change_settings(struct episodes *e)
 {
     uint32_t level = decided_log_level(e->log);
@@ -504,6 +521,7 @@ static const struct episode {
     {restore_from_snapshot, LEVEL_TWELFTH},
     {move_and_remove_learner, LEVEL_FIRST},
     {reinvite_light_learner, LEVEL_CONDITIONS},
+    {join_with_key_and_rotate, LEVEL_HOST_KEYS},
     {change_settings, LEVEL_FIRST},
 };
 

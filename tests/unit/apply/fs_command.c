@@ -151,6 +151,16 @@ static const struct fs_command samples[] = {
      .late = {3, 4, 77}},
     {.op = FS_HOLD, .inos = (const uint8_t *)"12345678", .ino_count = 1},
     {.op = FS_RECLAIM, .offset = 3, .size = 4},
+    {.op = FS_ADD_TOKEN, .name = "d", .name_size = 1, .data = "0123456789abcdef", .data_size = 16},
+    {.op = FS_SET_KEYS, .node = 9, .data = "0123456789abcdefABCDEFGHIJKLMNOP", .data_size = 32},
+    {.op = FS_JOIN,
+     .node = 9,
+     .name = "d",
+     .name_size = 1,
+     .address = "[::1]:7600",
+     .address_size = 10,
+     .data = "0123456789abcdefABCDEFGHIJKLMNOP",
+     .data_size = SECRET_SIZE + KEY_ID_SIZE},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -246,6 +256,11 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "09000000000000000000000000000000000000000400000064617461",
     "0159e803000064000000010000003132333435363738",
     "015ae80300006400000003000000000000000400000000000000",
+    "015be8030000640000000100641000000030313233343536373839616263646566",
+    "015ce80300006400000009000000000000002000000030313233343536373839616263646566"
+    "4142434445464748494a4b4c4d4e4f50",
+    "0113e8030000640000000100640a005b3a3a315d3a3736303009000000000000002000000030313233343536373839"
+    "6162636465664142434445464748494a4b4c4d4e4f50",
 };
 
 static size_t encode_sample(size_t i)
@@ -406,7 +421,7 @@ Test(fs_command, of_members_names_whom_and_what_it_can_hold)
     static const char long_text[] =
         "0123456789012345678901234567890123456789012345678901234567890123";
     static_assert(sizeof long_text - 1 == ADDRESS_MAX + 1, "one too long for an address");
-    static const char secret[] = "0123456789abcdef";
+    static const char secret[2 * (SECRET_SIZE + KEY_ID_SIZE)] = "0123456789abcdef";
     static const struct {
         const char *what;
         int rc;
@@ -434,7 +449,21 @@ Test(fs_command, of_members_names_whom_and_what_it_can_hold)
         {"a long secret",
          -EBADMSG,
          {JOIN, .node = 1, .name_size = 31, .address_size = 9, .data_size = 17}},
+        {"a key", 0, {JOIN, .node = 1, .name_size = 1, .address_size = 9, .data_size = 32}},
+        {"a long key",
+         -EBADMSG,
+         {JOIN, .node = 1, .name_size = 1, .address_size = 9, .data_size = 33}},
         {"nobody joins", -EBADMSG, {JOIN, .name_size = 31, .address_size = 9, .data_size = 16}},
+#define TOKEN .op = FS_ADD_TOKEN, .name = long_text, .data = long_text
+#define KEYS  .op = FS_SET_KEYS, .data = long_text
+        {"the longest name", 0, {TOKEN, .name_size = MEMBER_NAME_MAX, .data_size = 16}},
+        {"a longer one", -EBADMSG, {TOKEN, .name_size = MEMBER_NAME_MAX + 1, .data_size = 16}},
+        {"a short token", -EBADMSG, {TOKEN, .name_size = 1, .data_size = 15}},
+        {"a token with a key", -EBADMSG, {TOKEN, .name_size = 1, .data_size = 32}},
+        {"two keys", 0, {KEYS, .node = 1, .data_size = 32}},
+        {"one key", -EBADMSG, {KEYS, .node = 1, .data_size = 16}},
+        {"a byte more", -EBADMSG, {KEYS, .node = 1, .data_size = 33}},
+        {"nobody's keys", -EBADMSG, {KEYS, .data_size = 32}},
         {"nobody is promoted", -EBADMSG, {.op = FS_PROMOTE}},
         {"nobody is removed", -EBADMSG, {.op = FS_REMOVE}},
         {"nobody is replaced", -EBADMSG, {.op = FS_REPLACE, .learner = 1}},

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "consensus/state/membership.h"
 #include "migrate/old_levels.h"
 
@@ -398,6 +399,9 @@ Test(membership, has_a_format_for_each_level)
     m.level = LEVEL_CONDITIONS;
     cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
     cr_expect(bytes[0] == 6 && copy.stale_access == STALE_ACCESS_ALL);
+    m.level = LEVEL_HOST_KEYS;
+    cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
+    cr_expect(bytes[0] == 7 && copy.stale_access == STALE_ACCESS_ALL);
     bytes[0]++;
     cr_expect_eq(membership_decode(bytes, sizeof bytes, &copy), -EPROTONOSUPPORT);
 }

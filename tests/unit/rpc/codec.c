@@ -162,10 +162,10 @@ Test(codec, a_message_can_end_anywhere_after_its_required_fields)
         {MESSAGE_HEARTBEAT, 4, 13}, {MESSAGE_HEARTBEAT_ACK, 7, 13},
         {MESSAGE_LEASE_ASK, 3, 4}, {MESSAGE_HELD, 2, 3},
         {WIRE_HELLO, 9, 15},       {WIRE_REFUSE, 3, 8},
-        {WIRE_STATUS, 10, 15},     {WIRE_JOIN, 8, 10},
-        {WIRE_JOINED, 3, 5},       {WIRE_TRACE, 13, 14},
+        {WIRE_STATUS, 10, 15},     {WIRE_JOIN, 8, 11},
+        {WIRE_JOINED, 3, 7},       {WIRE_TRACE, 13, 14},
         {WIRE_HOST, 3, 15},        {WIRE_PROGRESS, 6, 7},
-        {WIRE_PROOFS, 1, 2},
+        {WIRE_PROOFS, 1, 2},       {WIRE_HOST_KEYS, 6, 6},
     };
     struct wire_samples *s = wire_samples_new(3, 1, 15);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
@@ -207,6 +207,19 @@ Test(codec, joined_names_a_light_member_only_in_its_last_field)
         cr_expect_eq(decoded.joined.is_light, has_field && m.joined.is_light, "case %u", i);
         cr_expect_not(decoded.joined.is_arbiter);
     }
+}
+
+Test(codec, missing_keys_of_a_join_and_of_its_answer_are_zero)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    struct peer_message m = s->messages[WIRE_JOIN];
+    m.join.key = (struct key_id){};
+    expect_zero_if_missing(&s->messages[WIRE_JOIN], 10, &m);
+
+    m = s->messages[WIRE_JOINED];
+    m.joined.member_keys = (struct key_list){};
+    expect_zero_if_missing(&s->messages[WIRE_JOINED], 5, &m);
+    wire_samples_free(s);
 }
 
 Test(codec, missing_fields_of_the_core_are_zero)
@@ -261,7 +274,8 @@ static void leave_lists_empty(struct wire_samples *s)
 /* The last release sends and reads these bytes: another hash is another level. */
 Test(codec, every_message_has_the_bytes_of_the_last_release)
 {
-    static const uint64_t expected[WIRE_SAMPLES] = {
+    constexpr int RELEASED_SAMPLES = WIRE_HOST_KEYS;
+    static const uint64_t expected[RELEASED_SAMPLES] = {
         UINT64_C(0xbebc2f444f787267), UINT64_C(0x7af5e33cea90bdbd), UINT64_C(0x711590021cdf77bd),
         UINT64_C(0xd28db85e42b24c2d), UINT64_C(0x2b7176bde1d4f667), UINT64_C(0xc1c5e55452b5cbbc),
         UINT64_C(0x8f56c54bb0a606a3), UINT64_C(0xf129837a77736b02), UINT64_C(0xe6e038da04bb327e),
@@ -281,19 +295,19 @@ Test(codec, every_message_has_the_bytes_of_the_last_release)
         UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x3a0e7866181cb122), UINT64_C(0x93d64e564c12d62f),
         UINT64_C(0x69fe08c5bee288fa), UINT64_C(0x13971fb0e92ed870),
     };
-    uint64_t hashes[WIRE_SAMPLES] = {};
+    uint64_t hashes[RELEASED_SAMPLES] = {};
     for (uint32_t k = 0; k < 64; k++) {
         struct wire_samples *s = wire_samples_new(1 + k % 20, k * k * 20, k);
         if (k == 0)
             leave_lists_empty(s);
-        for (int i = 0; i < WIRE_SAMPLES; i++) {
+        for (int i = 0; i < RELEASED_SAMPLES; i++) {
             struct frame *f = wire_frame_at(&s->messages[i], LEVEL_FLOOR);
             hashes[i] = XXH3_64bits_withSeed(f->bytes, f->size, hashes[i]);
             frame_unref(f);
         }
         wire_samples_free(s);
     }
-    for (int i = 0; i < WIRE_SAMPLES; i++)
+    for (int i = 0; i < RELEASED_SAMPLES; i++)
         cr_expect_eq(hashes[i], expected[i], "sample %d: 0x%016lx", i, hashes[i]);
 }
 
@@ -476,6 +490,9 @@ Test(codec, refuses_values_that_no_core_may_send)
     BAD(WIRE_JOINED, m->joined.members[2].name[0] = '\0');
     BAD(WIRE_KEYS, m->keys.keys[0].number = 0);
     BAD(WIRE_KEYS, m->keys.keys[2].number = 2);
+    BAD(WIRE_HOST_KEYS, m->host_keys.number = 0);
+    BAD(WIRE_HOST_KEYS, m->host_keys.trusted.at[2].node = 0);
+    BAD(WIRE_JOINED, m->joined.member_keys.at[2].node = 0);
     BAD(WIRE_JOINED, m->joined.members[2].address[0] = '\0');
     BAD(WIRE_SNAPSHOT_DATA, m->snapshot_data.offset = UINT64_MAX);
     BAD(WIRE_TRACE_GET, m->trace_get.slot = 0);

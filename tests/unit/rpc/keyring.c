@@ -127,20 +127,20 @@ Test(keyring, a_file_holds_all_keys_for_nobody_else, .init = in_directory, .fini
 {
     char error[512], path[64];
     struct stat st;
-    struct keyring r = {.count = KEYS_MAX}, again;
+    struct credentials c = {.shared.count = KEYS_MAX}, again;
     for (uint32_t i = 0; i < KEYS_MAX; i++)
-        r.keys[i].number = UINT64_MAX - KEYS_MAX + i;
+        c.shared.keys[i].number = UINT64_MAX - KEYS_MAX + i;
     snprintf(path, sizeof path, "%s/keys", dir);
     umask(0);
-    cr_assert_eq(keyfile_write(dir, &r), 0);
+    cr_assert_eq(keyfile_write(dir, &c), 0);
     cr_assert_eq(stat(path, &st), 0);
     cr_expect_eq(st.st_mode & 0777, 0600);
     cr_assert_eq(keyfile_read(dir, &again, error, sizeof error), 0, "%s", error);
-    cr_expect_eq(memcmp(&r, &again, sizeof r), 0);
-    r = (struct keyring){0};
-    cr_assert_eq(keyfile_write(dir, &r), 0);
+    cr_expect_eq(memcmp(&c.shared, &again.shared, sizeof c.shared), 0);
+    c = (struct credentials){0};
+    cr_assert_eq(keyfile_write(dir, &c), 0);
     cr_assert_eq(keyfile_read(dir, &again, error, sizeof error), 0, "%s", error);
-    cr_expect_eq(again.count, 0, "plain text");
+    cr_expect_not(credentials_are_encrypted(&again), "plain text");
 }
 
 Test(keyring, a_damaged_file_is_refused_with_what_to_do, .init = in_directory,
@@ -160,11 +160,12 @@ Test(keyring, a_damaged_file_is_refused_with_what_to_do, .init = in_directory,
     };
     char error[512];
     struct keyring r;
-    cr_expect_eq(keyfile_read(dir, &r, error, sizeof error), -ENOENT);
-    cr_expect(strstr(error, "Copy the file"), "%s", error);
+    struct credentials c;
+    cr_expect_eq(keyfile_read(dir, &c, error, sizeof error), -ENOENT);
+    cr_expect(strstr(error, "Restore the file"), "%s", error);
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {
         cr_assert_eq(note_write(dir, "keys", bad[i]), 0);
-        cr_expect_eq(keyfile_read(dir, &r, error, sizeof error), -EBADMSG, "case %zu", i);
+        cr_expect_eq(keyfile_read(dir, &c, error, sizeof error), -EBADMSG, "case %zu", i);
         cr_expect_eq(keyfile_parse(bad[i], &r), -EINVAL, "case %zu", i);
     }
     cr_expect_eq(keyfile_parse(KEY, &r), 0, "as printed");

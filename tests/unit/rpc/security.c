@@ -49,7 +49,7 @@ static void dial(void)
     hang_up();
     p = (struct pair){.dialling = security_new(NULL, NULL),
                       .dialled = security_new(find_invitation, NULL)};
-    struct keyring keys = {.count = 1, .keys = {one}};
+    struct credentials keys = {.shared = {.count = 1, .keys = {one}}};
     security_set_keys(p.dialled, &keys);
     p.a = channel_new(p.dialling, &s);
     p.b = channel_new(p.dialled, NULL);
