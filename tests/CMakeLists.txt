@@ -118,6 +118,7 @@ target_link_options(unit_reader_slot PRIVATE -Wl,--wrap=mdb_txn_id)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_submit,--wrap=admin_reply_error
   -Wl,--wrap=admin_reply_failure)
 target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
+target_link_options(unit_trust PRIVATE -Wl,--wrap=clock_now_ns)
 target_link_options(unit_old_logs PRIVATE -Wl,--wrap=old_rule_applies)
 target_compile_definitions(unit_old_logs PRIVATE OLD_LOGS_DIR="${CMAKE_CURRENT_SOURCE_DIR}/compat/rules")
 target_sources(unit_stale_rule PRIVATE differential/stale_rule.c)
