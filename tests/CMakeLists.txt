@@ -8,19 +8,21 @@ if(PAXFS_LIBFUZZER)
   file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/base/text/*.c
     ${CMAKE_SOURCE_DIR}/base/linux/mountinfo.c ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
-    ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
+    ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c ${CMAKE_SOURCE_DIR}/rpc/tls/*.c
+    ${CMAKE_SOURCE_DIR}/state/*keyfile.c ${CMAKE_SOURCE_DIR}/state/token.c
+    ${CMAKE_SOURCE_DIR}/state/config_list.c
     ${CMAKE_SOURCE_DIR}/migrate/*.c ${CMAKE_SOURCE_DIR}/migrate/*/*.c
     ${CMAKE_SOURCE_DIR}/backup/format/*.c ${CMAKE_SOURCE_DIR}/backup/salvage/*.c
     ${CMAKE_SOURCE_DIR}/state/wal/wal*.c ${CMAKE_SOURCE_DIR}/backup/read/chain.c
     ${CMAKE_SOURCE_DIR}/backup/read/whole_backup.c)
-  set(unused note pending repair request scrub address admin_client blocking connection
-    dialling greeting join_client joining probing relay relaying resolve seats sharing strangers transport)
+  set(unused pending repair request scrub address admin_client blocking connection
+    dialling greeting join_client joining probing relay relaying resolve seats sharing strangers transport trust)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
   foreach(noun command reader state/fences state/membership state/membership_codec state/session)
     list(APPEND code ${CMAKE_SOURCE_DIR}/consensus/${noun}.c)
   endforeach()
-  add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
+  add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c support/keys/sample_keys.c
     support/fs_history.c support/random/reached.c support/store_fixture.c support/store_copy.c support/store_diff.c
     support/backup_files.c support/stub_copy.c support/tree_backup.c
     support/tree_snapshot_history.c)
@@ -34,6 +36,9 @@ if(PAXFS_LIBFUZZER)
     target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
     list(APPEND fuzzers ${stem})
   endforeach()
+  # The other functions of config_list.c need most of state/.
+  target_compile_options(fuzz_support PRIVATE -ffunction-sections)
+  target_link_options(token_fuzz PRIVATE -Wl,--gc-sections)
   target_sources(docker_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/volumes/docker/request.c
     ${CMAKE_SOURCE_DIR}/volumes/options.c)
   target_link_libraries(docker_fuzz PRIVATE PkgConfig::JSONC)

@@ -20,7 +20,7 @@ static struct command own = {
 static const struct submitted submitted = {.count = 1, .commands = {&own}};
 
 static struct {
-    uint64_t unwrapped_relays, named_commands;
+    uint64_t unwrapped_relays, named_commands, host_keys, joins_with_keys;
 } reached;
 
 /* The bytes of a named command are not in the frame. */
@@ -94,6 +94,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     if (rc == 0) {
         ASSERT(is_in_range(&m, f));
         reached.named_commands += own.refs > 1;
+        reached.host_keys += m.kind == PEER_HOST_KEYS;
+        reached.joins_with_keys += (m.kind == PEER_JOIN && key_id_is_set(&m.join.key)) ||
+                                   (m.kind == PEER_JOINED && m.joined.member_keys.count > 0);
         decode_again(&m);
         if (m.kind == PEER_RELAY)
             unwrap(decoder, &m);
@@ -146,6 +149,8 @@ static void state_minimums(void)
     fuzz_expect_inputs(15000, 250000);
     EXPECT_REACHED(unwrapped_relays, 400);
     EXPECT_REACHED(named_commands, 300);
+    EXPECT_REACHED(host_keys, 400);
+    EXPECT_REACHED(joins_with_keys, 400);
 }
 
 int main(int argc, char **argv)
