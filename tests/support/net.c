@@ -84,10 +84,10 @@ static const char *on_unknown(void *context, const struct peer_hello *h)
     return n->unknown;
 }
 
-static bool has_retired(void *context, uint64_t node_id)
+static bool on_unlisted(void *context, const struct peer_hello *h)
 {
     const struct net_node *n = context;
-    return node_id == n->retired;
+    return h->node_id == n->retired;
 }
 
 static void on_join(void *context, struct join_request *r, const struct peer_join *join)
@@ -174,7 +174,7 @@ void net_open(struct net *net, uint32_t index)
     c.callbacks = (struct transport_callbacks){.context = n,
                                                .on_hello = on_hello,
                                                .on_unknown = on_unknown,
-                                               .has_retired = has_retired,
+                                               .on_unlisted = on_unlisted,
                                                .on_join = on_join,
                                                .on_state = on_state,
                                                .on_message = on_message,

@@ -19,7 +19,7 @@ struct net_node {
     const char *refuses; /* answer of on_hello ... */
     uint32_t admits;     /* ... but for these; mask */
     const char *unknown; /* answer of on_unknown */
-    uint64_t retired;    /* the node ID for which has_retired answers true */
+    uint64_t retired;    /* the node ID for which on_unlisted answers true */
     uint32_t connected;  /* mask */
     uint32_t hellos, ups, downs;
     uint64_t received[MEMBERS_MAX];            /* messages, by the sender's seat */

@@ -182,7 +182,7 @@ Test(certificates, a_host_of_the_previous_cluster_is_only_an_outsider)
 
     dialling.keys.own = sample_key(9);
     shake_hands();
-    cr_expect(has_refused(&dialled));
+    cr_expect(has_peer(&dialled, CHANNEL_OUTSIDER, 9), "it has joined that cluster since");
 }
 
 Test(certificates, an_unknown_shared_secret_never_falls_back_to_own_keys)
