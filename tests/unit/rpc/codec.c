@@ -777,11 +777,12 @@ Test(codec, a_piece_of_a_snapshot_is_a_view_of_its_frame)
     buffer_deinit(&b);
 }
 
-Test(codec, a_secret_has_its_length_and_no_other)
+Test(codec, a_secret_and_a_key_have_their_lengths_and_no_others)
 {
-    for (uint32_t size = SECRET_SIZE - 1; size <= SECRET_SIZE + 1; size++) {
+    for (uint32_t k = 0; k < 9; k++) {
+        const uint32_t size = SECRET_SIZE - 1 + k % 3, key_size = KEY_ID_SIZE - 1 + k / 3;
         struct buffer b = {0};
-        pack_head(&b, 2, "join", 11); /* one more, as a later version may say */
+        pack_head(&b, 2, "join", 12); /* one more, as a later version may say */
         for (int i = 0; i < 4; i++)
             pack_u64(&b, 2);
         pack_bin(&b, size);
@@ -790,8 +791,11 @@ Test(codec, a_secret_has_its_length_and_no_other)
         pack_u64(&b, 7);
         pack_u64(&b, LEVEL_FLOOR);
         pack_u64(&b, GIB);
+        pack_bin(&b, key_size);
         pack_nil(&b);
-        cr_expect_eq(decode_buffer(&b), size == SECRET_SIZE ? 0 : -EBADMSG, "%u", size);
+        cr_expect_eq(decode_buffer(&b),
+                     size == SECRET_SIZE && key_size == KEY_ID_SIZE ? 0 : -EBADMSG, "%u, %u", size,
+                     key_size);
     }
 }
 
