@@ -38,7 +38,7 @@ if(PAXFS_LIBFUZZER)
   endforeach()
   # The other functions of config_list.c need most of state/.
   target_compile_options(fuzz_support PRIVATE -ffunction-sections)
-  target_link_options(token_fuzz PRIVATE -Wl,--gc-sections)
+  target_link_options(token_fuzz PRIVATE -Wl,--gc-sections,-z,start-stop-gc)
   target_sources(docker_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/volumes/docker/request.c
     ${CMAKE_SOURCE_DIR}/volumes/options.c)
   target_link_libraries(docker_fuzz PRIVATE PkgConfig::JSONC)
