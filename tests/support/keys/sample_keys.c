@@ -40,13 +40,13 @@ struct credentials sample_largest_credentials()
     c.next = sample_key(2);
     c.members.version = c.next.number = UINT64_MAX;
     c.own.number = UINT64_MAX - 1;
-    for (uint8_t i = 0; i < RETIRED_KEYS_MAX; i++) {
-        c.retired[i] = sample_key(3 + i);
+    for (uint32_t i = 0; i < RETIRED_KEYS_MAX; i++) {
+        c.retired[i] = sample_key((uint8_t)(3 + i));
         c.retired[i].number = UINT64_MAX - 2 - i;
     }
-    for (uint8_t i = 0; i < MEMBERS_MAX; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         c.members.at[i].node = UINT64_MAX - i;
-        c.members.at[i].keys.next = sample_key(100 + i).id;
+        c.members.at[i].keys.next = sample_key((uint8_t)(100 + i)).id;
     }
     return c;
 }

@@ -8,6 +8,7 @@
 #include "tests/support/store_ops.h"
 
 constexpr uint64_t DAY_NS = NS_PER_S * 24 * 3600;
+constexpr uint8_t LAST_TOKEN = 11 + ADDED_TOKENS_MAX;
 
 static struct store_fixture f;
 
@@ -223,9 +224,9 @@ Test(apply_keys, a_token_is_added_once_and_only_to_an_open_invitation)
 Test(apply_keys, the_oldest_added_token_makes_room)
 {
     invite("d", 10, DAY_NS);
-    for (uint8_t token = 11; token <= 11 + ADDED_TOKENS_MAX; token++)
+    for (uint8_t token = 11; token <= LAST_TOKEN; token++)
         cr_assert_eq(verdict_of(add_token("d", token)), MEMBERSHIP_DONE);
-    for (uint8_t token = 10; token <= 11 + ADDED_TOKENS_MAX; token++)
+    for (uint8_t token = 10; token <= LAST_TOKEN; token++)
         cr_expect_eq(is_token(token), token != 11, "token %u", token);
 }
 
@@ -256,7 +257,7 @@ Test(apply_keys, keys_and_tokens_are_stored)
     cr_assert_eq(verdict_of(set_keys(3, 21, 22)), MEMBERSHIP_DONE);
     invite("d", 10, DAY_NS);
     invite("e", 11, DAY_NS);
-    for (uint8_t token = 12; token < 12 + ADDED_TOKENS_MAX; token++)
+    for (uint8_t token = 12; token <= LAST_TOKEN; token++)
         cr_assert_eq(verdict_of(add_token("e", token)), MEMBERSHIP_DONE);
     const size_t size = membership_encode(membership(), bytes);
     cr_expect_eq(bytes[0], 7, "the format");
@@ -266,7 +267,7 @@ Test(apply_keys, keys_and_tokens_are_stored)
     store_fixture_checkpoint(&f);
     store_fixture_reopen(&f);
     cr_expect(has_keys(1, 20, 0) && has_keys(2, 0, 0) && has_keys(3, 21, 22));
-    for (uint8_t token = 10; token < 12 + ADDED_TOKENS_MAX; token++)
+    for (uint8_t token = 10; token <= LAST_TOKEN; token++)
         cr_expect(is_token(token), "token %u", token);
 }
 

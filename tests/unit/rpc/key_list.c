@@ -69,7 +69,8 @@ Test(key_list, only_a_node_that_has_left_makes_room_in_a_full_list)
     m.members[4].node = 99;
     cr_expect(pin(&l, &m, 99, 99));
     cr_expect(l.count == MEMBERS_MAX && holds(&l, 99, 99));
-    for (uint8_t node = 1; node <= MEMBERS_MAX; node++)
+    constexpr uint8_t LAST_NODE = MEMBERS_MAX;
+    for (uint8_t node = 1; node <= LAST_NODE; node++)
         cr_expect_eq(holds(&l, node, node), node != 5);
 }
 
