@@ -81,7 +81,7 @@ def check_token_is_spent(c, k, kind):
     for voter in range(1, c.nodes + 1):
         run(PAXFS, "start", "--state", c.state(voter))
     c.leader()
-    check_refused(c, k, token, copy, spent(token))
+    check_refused(c, k, token, copy, "rejected this host's key" if ":keys-" in token else spent(token)) # it names old keys
     check_refused(c, k, token, image, "no longer accepts the state directory")
     output = run(PAXFS, "doctor", token, expect=None).output
     check("the cluster has" not in output and "not compared" in output, output)
