@@ -131,19 +131,26 @@ static uint32_t unfinished_members(const struct host *h)
     return seats;
 }
 
-/* A member that cannot store its keys, or lags, delays all others, so only it is named. */
-static uint32_t delaying_members(const struct host *h)
+/* The members that have not seen the latest change of a key. */
+static uint32_t lagging_members(const struct host *h)
 {
     uint64_t newest = 0;
-    uint32_t seats = 0, unfinished = unfinished_members(h);
+    uint32_t seats = 0;
     EACH_SEAT (h, i)
         newest = MAX(newest, host_keys_report(h, i).trusted.version);
-    EACH_SEAT (h, i) {
-        const struct peer_host_keys report = host_keys_report(h, i);
-        bool lags = report.number < h->wanted_key || report.trusted.version < newest;
-        seats |= (uint32_t)(!report.is_stored || (h->wanted_key && lags)) << i;
-    }
-    return seats & unfinished ? seats & unfinished : unfinished;
+    EACH_SEAT (h, i)
+        seats |= (uint32_t)(host_keys_report(h, i).trusted.version < newest) << i;
+    return seats;
+}
+
+/* A member that is silent, cannot store its keys, or lags delays all others, so only it is named. */
+static uint32_t delaying_members(const struct host *h)
+{
+    uint32_t unstored = 0, unfinished = unfinished_members(h);
+    EACH_SEAT (h, i)
+        unstored |= (uint32_t)!host_keys_report(h, i).is_stored << i;
+    uint32_t causes = unstored ? unstored : lagging_members(h) & unfinished;
+    return causes ? causes : unfinished;
 }
 
 void renewal_answer(struct renewal *r)
