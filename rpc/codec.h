@@ -127,7 +127,7 @@ struct peer_level {
 
 /* node/members/keys/host_keys.h */
 struct peer_host_keys {
-    uint64_t number; /* of the sender's newest key */
+    uint64_t number; /* of the sender's newest key; 0: it has none */
     uint64_t wanted; /* every member is to have a key with this number; 0: no rotation */
     bool is_stored;  /* `own` and `trusted` are on the sender's disk */
     struct public_keys own;

@@ -209,6 +209,8 @@ void greeting_on_outsider(struct transport *t, struct connection *c, const struc
     const char *reason = m->kind == PEER_HELLO ? cb->on_outsider(cb->context, &m->hello) : NULL;
     if (m->kind == PEER_PROBE && !c->dialled) {
         greeting_refuse_probe(t, c);
+    } else if (m->kind == PEER_JOIN && c->channel && key_id_is_set(channel_peer_key(c->channel))) {
+        refuse(t, c, NOBODY, CHANNEL_KEY_REJECTED, m->join.level);
     } else if (reason) {
         strangers_note(t, c, m->hello.name, reason);
         refuse(t, c, NOBODY, reason, m->hello.level);

@@ -16,7 +16,7 @@
 
 /* Ask the member at @address, "IP:PORT", to let in who @join speaks of; the protocol's versions are
  * filled in. @proof: the secret that both ends prove to each other to know, an invitation's or the
- * cluster's key; NULL: the cluster speaks plain text. Blocks for as long as a decision may take, 12
+ * shared key; NULL: the cluster speaks plain text. Blocks for as long as a decision may take, 12
  * s at most: not for a loop thread. 0: it answered, in @answer, `refused` why not, which may be
  * that it does not know @proof; -errno: it did not. */
 int join_client_ask(const char *address, const struct secret *proof, const struct peer_join *join,

@@ -21,7 +21,8 @@ static void answer_on(const struct transport *t, struct connection *c,
                       const struct peer_joined *answer)
 {
     struct peer_message m = {.kind = PEER_JOINED, .joined = *answer};
-    transport_send_on(c, &m, answer->refused[0] ? LEVEL_FLOOR : transport_level(t));
+    bool is_stranger = answer->refused[0] && answer->member_keys.count == 0;
+    transport_send_on(c, &m, is_stranger ? LEVEL_FLOOR : transport_level(t));
     transport_part(c);
 }
 

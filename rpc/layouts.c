@@ -328,7 +328,7 @@ static const struct field keys[] = {
 };
 
 static const struct field host_keys[] = {
-    {NONZERO, AT(host_keys.number)},
+    {U64, AT(host_keys.number)},
     {U64, AT(host_keys.wanted)},
     {BOOL, AT(host_keys.is_stored)},
     {OWN_BYTES, AT(host_keys.own), SIZE(host_keys.own)},

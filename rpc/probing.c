@@ -69,7 +69,10 @@ void probing_on_message(struct transport *t, struct connection *c, const struct 
     bool is_valid =
         m->kind == PEER_PROBE && m->probe.target == t->node_id && is_expected(c, &m->probe);
     if (is_valid && !trust_is_node(t, c, m->probe.origin)) {
-        greeting_refuse_probe(t, c);
+        if (c->dialled)
+            transport_end(t, c, "its key is no longer valid");
+        else
+            greeting_refuse_probe(t, c);
         return;
     }
     uint32_t member = is_valid ? seats_by_id(t, m->probe.origin) : NOBODY;

@@ -141,7 +141,7 @@ int config_begin_join(const char *dir, const char *name, const char *listen, uin
  * From now on a daemon may start there. 0 or -errno. */
 int config_finish_join(const char *dir, const struct config *c);
 /* A cluster of this host alone that does not begin at slot 0, restored or recovered: @name and
- * @listen with ids and a key that nobody had before, in @c. config_finish_join() writes it down, in
+ * @listen with ids and a shared key that nobody had before, in @c. config_finish_join() writes it down, in
  * the place of what is there. 0; -EINVAL with @error; -errno. */
 int config_renew(struct config *c, const char *name, const char *listen, char *error,
                  size_t error_size);

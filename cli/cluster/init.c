@@ -10,6 +10,7 @@
 #include "base/disk_space.h"
 #include "base/text/arguments.h"
 #include "base/escape.h"
+#include "base/level.h"
 #include "cli/common/alerts.h"
 #include "cli/common/asking.h"
 #include "base/text/complain.h"
@@ -291,8 +292,8 @@ static void print_others(const struct arguments *a, const struct config *c)
                a->plain_text ? "--insecure-plain-text" : "--key ", a->plain_text ? "" : key);
     }
     if (!a->plain_text)
-        printf("\nKeep the key secret: until the cluster has formed, it gives read and write access "
-               "to all files.\n");
+        printf("\nKeep the key secret: it gives read and write access to all files%s.\n",
+               level_known() >= LEVEL_HOST_KEYS ? " until the cluster has formed" : "");
     printf("\n");
 }
 

@@ -19,7 +19,8 @@ static const char usage[] =
     "Give every member a new key, without interrupting service. Run it if a copy of a member's\n"
     "disk may have leaked. It succeeds when all previous keys are revoked, which needs every\n"
     "member. If a member is down, the command fails; run it again when that member has returned\n"
-    "or has been removed.\n";
+    "or has been removed. Below feature level 17, all hosts share one key, so also run it after\n"
+    "removing an untrusted host.\n";
 
 static int report(const char *state_dir, const msgpack_object *result)
 {
@@ -29,7 +30,7 @@ static int report(const char *state_dir, const msgpack_object *result)
     bool is_per_host = admin_get_bool(result, "per_host", false);
     if (missing[0]) {
         complain("keys rotate: %s, because the change has not finished on %s. A majority is not enough: run this "
-                 "command again when all members are up. %s",
+                 "command again when all members are up, and their disks work. %s",
                  is_per_host ? "previous keys stay valid"
                              : FORMATTED("key %" PRIu64 " is in use, but the previous key stays valid", number),
                  missing,

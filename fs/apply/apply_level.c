@@ -10,15 +10,20 @@
 
 /* ---- the level ---- */
 
-/* @node promised to be ready in its current incarnation, according to the log. A program that does
- * not know the level cannot have started there since, and cannot start later. */
-static bool is_ready(const struct apply *a, uint64_t node)
+/* @m promised to be ready in its current incarnation, according to the log. A program that does
+ * not know the level cannot have started there since, and cannot start later.
+ *
+ * An arbiter has no session and applies nothing. The author has waited for its promise. One that
+ * has joined since would lack its key. */
+static bool is_ready(const struct apply *a, const struct member *m)
 {
-    const struct session *session = session_find(a->s->sessions, node);
+    if (m->is_arbiter && a->c->level < LEVEL_HOST_KEYS)
+        return true;
+    const struct session *session = session_find(a->s->sessions, m->node);
     struct cursor ready = cursor_of(a->c->data, a->c->data_size);
-    for (uint32_t i = 0; session && i < a->c->data_size / READY_SIZE; i++) {
+    for (uint32_t i = 0; i < a->c->data_size / READY_SIZE; i++) {
         uint64_t id = cursor_u64(&ready), life = cursor_u64(&ready);
-        if (id == node && life == session->life)
+        if (id == m->node && (m->is_arbiter || (session && life == session->life)))
             return true;
     }
     return false;
@@ -29,10 +34,8 @@ int apply_raise_level(struct apply *a)
     struct membership *m = &a->s->membership;
     if (membership_is_empty(m) || a->c->level <= m->level)
         return EINVAL;
-    /* An arbiter has no session and applies nothing. The author has waited for its promise. */
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        if (m->members[i].node != 0 && !m->members[i].is_arbiter &&
-            !is_ready(a, m->members[i].node))
+        if (m->members[i].node != 0 && !is_ready(a, &m->members[i]))
             return EINVAL;
     /* At another level, a buffered change could apply differently than it did in the buffer. */
     if (claims_want_all(a->s->claims))

@@ -47,6 +47,8 @@ static void refuse(struct admissions *all, struct join_request *r, const char *n
     if (!transport_join_is_by_token(r) && seat < MEMBERS_MAX &&
         membership_is_at_home(&h->membership, seat))
         put_member(&answer, &h->membership, seat);
+    if (!transport_join_is_by_token(r) && h->config.keys.shared.count == 0)
+        answer.member_keys = h->config.keys.members;
     snprintf(answer.refused, sizeof answer.refused, "%s", why);
     char said[sizeof all->refused];
     snprintf(said, sizeof said, "event=join_refused name=%s why=\"%s\"", name, why);

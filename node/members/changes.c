@@ -185,11 +185,28 @@ static bool governs(const struct change *c)
     return c->is_decided && (c->host->has_left || store_applied(c->host->store) >= c->from);
 }
 
+static bool retires(const struct change *c)
+{
+    return c->command.op == FS_REMOVE || c->command.op == FS_REPLACE ||
+           c->command.op == FS_REINVITE;
+}
+
+static bool is_still_trusted(const struct change *c)
+{
+    return retires(c) && !c->host->has_left &&
+           host_keys_is_trusted_by_others(c->host, c->command.node);
+}
+
 /* Until a removal governs, the member still votes, and its key is valid. */
 static void answer_decided(struct change *c)
 {
     if (c->kind == CHANGE_ADD)
         answer_token(c, c->expires_s);
+    else if (governs(c) && is_still_trusted(c))
+        admin_reply_failure(operator_take(&c->request), ADMIN_UNDECIDED,
+                            FORMATTED("member: the change of %s is in effect, but a member has not "
+                                      "confirmed that it refuses the removed host; check %s",
+                                      c->name, COMMAND("status")));
     else if (governs(c))
         answer_done(c);
     else
@@ -269,12 +286,6 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
         else
             answer_verdict(c, outcome->verdict);
     }
-}
-
-static bool retires(const struct change *c)
-{
-    return c->command.op == FS_REMOVE || c->command.op == FS_REPLACE ||
-           c->command.op == FS_REINVITE;
 }
 
 static void submit(struct change *c)
@@ -770,8 +781,7 @@ static void tend(struct change *c, uint64_t now)
     bool is_in_effect = governs(c);
     if (is_in_effect)
         members_follow(h); /* the store may be ahead of the loop's copy, which the reply uses */
-    if (is_in_effect && retires(c) && !h->has_left) /* the other members end its connections too */
-        is_in_effect = !host_keys_is_trusted_by_others(h, c->command.node);
+    is_in_effect &= !is_still_trusted(c);
     if (c->kind == CHANGE_SET_ADDRESS && c->is_under_way && !h->has_left)
         look_there(c);
     if (!c->request)

@@ -204,9 +204,12 @@ struct asking {
     _Atomic bool is_done;
 };
 
-/* Adds the leader's address, which a refusal tells: only the leader may let a member back in. */
+/* Adds the leader's address and key, which a refusal tells: only the leader may let a member back
+ * in. */
 static void learn_address(struct asking *a)
 {
+    if (a->joined.member_keys.version > a->keys.members.version)
+        a->keys.members = a->joined.member_keys;
     for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++) {
         const char *address = a->joined.members[seat].address;
         bool is_other = address[0] && strcmp(address, a->join.address) != 0;

@@ -276,10 +276,10 @@ struct fs_command raise_level_command(struct store *s, uint32_t level, struct re
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         uint64_t node = s->membership.members[i].node;
         const struct session *session = node ? session_find(s->sessions, node) : NULL;
-        if (!session)
+        if (!session && !s->membership.members[i].is_arbiter)
             continue;
         write_u64(&w, node);
-        write_u64(&w, session->life);
+        write_u64(&w, session ? session->life : 0);
     }
     return (struct fs_command){
         .op = FS_RAISE_LEVEL, .level = level, .data = ready->bytes, .data_size = (uint32_t)w.size};

@@ -1139,7 +1139,7 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
     case PEER_HOST_KEYS:
-        return m->host_keys.number ? bad_key_list(&m->host_keys.trusted) : "number";
+        return bad_key_list(&m->host_keys.trusted);
     case PEER_MEMBERS:
         return bad_view(m->members.bytes, m->members.size, MEMBERSHIP_ENCODED_MAX, f);
     case PEER_DIFF_GET:

@@ -89,7 +89,7 @@ void host_keys_send(struct host *h)
     uint32_t to = 0;
     EACH_SEAT (h, i)
         to |= (uint32_t)(h->peers[i].level >= LEVEL_HOST_KEYS) << i;
-    if (m.host_keys.number > 0)
+    if (credentials_are_encrypted(&h->config.keys))
         transport_send(h->transport, to, &m);
 }
 

@@ -8,6 +8,7 @@
 #include "node/host/roster.h"
 #include "node/members/keys/host_keys.h"
 #include "node/members/members.h"
+#include "node/members/tokens.h"
 
 /* A member reconnects sooner than this when its key has changed. */
 constexpr uint64_t ABSENT_NS = 2 * NS_PER_S;
@@ -35,12 +36,15 @@ static uint64_t highest_wanted(const struct host *h)
     return wanted;
 }
 
-/* An older membership, as after a crash, may lack an invitation. */
+/* A host that has missed the reply to its join still knows only the keys in its token. An older
+ * membership, as after a crash, may lack an invitation. */
 static bool may_have_open_token(const struct host *h)
 {
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++)
-        if (roster_open_for_s(h, &h->membership.invitations[i]) > 0)
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
+        const struct invitation *v = &h->membership.invitations[i];
+        if (v->used_by ? !tokens_has_connected(h, v->used_by) : roster_open_for_s(h, v) > 0)
             return true;
+    }
     return h->membership.version < h->config.keys.members.version;
 }
 
@@ -143,7 +147,8 @@ static uint32_t lagging_members(const struct host *h)
     return seats;
 }
 
-/* A member that is silent, cannot store its keys, or lags delays all others, so only it is named. */
+/* A member that is silent, cannot store its keys, or lags delays all others, so only it is named.
+ */
 static uint32_t delaying_members(const struct host *h)
 {
     uint32_t unstored = 0, unfinished = unfinished_members(h);

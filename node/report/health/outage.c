@@ -139,7 +139,8 @@ static const char *advise(const struct host *h, const struct outage *o, char out
     out[0] = '\0';
     if (h->unlisted_ns && clock_now_ns() - h->unlisted_ns < PEER_IDLE_NS)
         append(out, "hosts that joined in this one's absence are connecting. If paxfs status there "
-                    "shows a quorum, recover nothing, and replace this host. Otherwise ");
+                    "shows a quorum, recover nothing, and replace this host. They have newer data, "
+                    "so any recovery belongs on one of them. Otherwise ");
     if (remedy_suspects_recovery(h, ~o->reachable))
         append(out, "if a member now runs a recovered cluster, start no other host. Otherwise ");
     if (roster_connected_of(h, o->awaited & roster_data(h))) /* its store may still be readable */

@@ -112,7 +112,9 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
                              "a daemon of another cluster runs at that address. If that host was "
                              "reinstalled and is empty, keep this cluster: %s. Only if it "
                              "was recovered or restored as a new cluster, stop all hosts of the "
-                             "old one, or the files will diverge; see docs/TROUBLESHOOTING.md",
+                             "old one, or the files will diverge; see docs/TROUBLESHOOTING.md. If "
+                             "both have the same cluster ID, one of them runs on a copy with a "
+                             "revoked key: replace that one, and recover nothing",
                              remedy_replace(h, m, (char[ADVICE_SIZE]){0}));
     if (remedy_lost_logs(h) >> index & 1)
         return "that host is running, and rejoins automatically if the others have a quorum; keep "

@@ -108,6 +108,34 @@ def a_host_rejoins_after_a_rotation_and_the_loss_of_its_log(c):
     rotate(c)
 
 
+@test(unfinished=True)
+def a_host_without_its_log_rejoins_under_a_leader_that_joined_in_its_absence(c):
+    former = member(c, 1, "n3")["node_id"]
+    c.kill(3)
+    shutil.rmtree(c.state(3, "wal"))
+    newcomer = c.replace(2)
+    if c.leader() == 1:
+        paxfs(c, 1, "leader", "transfer")
+    check(c.leader() == newcomer, "n%d does not lead" % newcomer)
+    c.start(3)
+    await_back(c, 3, 1, former)
+
+
+@test(nodes=1, unfinished=True)
+def a_join_that_has_lost_its_reply_is_finished_with_a_token_from_before_a_rotation(c):
+    token = invite(c, 2, LEARNER)
+    rotate(c)
+    prepare_node(c, 2)
+    try_token(c, only_at(c, token, 2), 2, c.state(2), expect=1) # no daemon listens there
+    try_token(c, token, 2, shutil.copytree(c.state(2), os.path.join(c.dir, "twin")))
+    c.stop(1)
+    c.start(1) # which reviews its earlier keys
+    try_token(c, token, 2, c.state(2))
+    c.start(2)
+    await_connected(c)
+    wait_until(lambda: not secrets_in(c.state(1), "retired"), 10, "n1 has erased its earlier key")
+
+
 @test(verify=False, unfinished=True)
 def old_hosts_stop_after_a_recovery_and_a_rotation(c):
     rotate(c)

@@ -299,6 +299,19 @@ Test(rise_to_keys, the_record_before_it_has_the_bytes_of_the_last_release)
     cr_expect_eq(XXH3_64bits(bytes, size), UINT64_C(0xf4aa70399eb89d07));
 }
 
+Test(rise_to_keys, waits_for_an_arbiter_that_has_joined_since_the_hosts_exchanged_their_keys)
+{
+    struct ready_list ready;
+    const struct fs_command invitation = {
+        .op = FS_INVITE, .good_for_ns = DAY_NS, .flags = FS_INVITE_ARBITER};
+    cr_assert_eq(verdict_of(apply(invitation, "d", 10, 0, SECRET_SIZE)), MEMBERSHIP_DONE);
+    const struct fs_command early = raise_level_command(f.store, LEVEL_HOST_KEYS, &ready);
+    cr_assert_eq(verdict_of(join(8, "d", 10, 0)), MEMBERSHIP_DONE);
+    cr_expect_eq(store_fixture_apply(&f, &early).error, EINVAL);
+    const struct fs_command complete = raise_level_command(f.store, LEVEL_HOST_KEYS, &ready);
+    cr_expect_eq(store_fixture_apply(&f, &complete).error, 0);
+}
+
 Test(rise_to_keys, erases_each_token_and_keeps_each_vacancy)
 {
     const struct member replaced = membership()->members[2];

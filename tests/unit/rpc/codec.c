@@ -490,7 +490,6 @@ Test(codec, refuses_values_that_no_core_may_send)
     BAD(WIRE_JOINED, m->joined.members[2].name[0] = '\0');
     BAD(WIRE_KEYS, m->keys.keys[0].number = 0);
     BAD(WIRE_KEYS, m->keys.keys[2].number = 2);
-    BAD(WIRE_HOST_KEYS, m->host_keys.number = 0);
     BAD(WIRE_HOST_KEYS, m->host_keys.trusted.at[2].node = 0);
     BAD(WIRE_JOINED, m->joined.member_keys.at[2].node = 0);
     BAD(WIRE_JOINED, m->joined.members[2].address[0] = '\0');
