@@ -202,6 +202,7 @@ struct peer_joined {
     struct joined_member members[MEMBERS_MAX]; /* by seat */
     struct keyring keys;                       /* the shared ones, below LEVEL_HOST_KEYS */
     struct key_list member_keys;               /* from that level on */
+    uint64_t key_number;                       /* of the members' present keys */
     bool is_arbiter;                           /* of the new member */
     bool is_light;                             /* of the new member */
 };

@@ -297,6 +297,7 @@ static const struct field joined[] = {
     {U64, AT(joined.member_keys.version), .level = LEVEL_HOST_KEYS},
     {ARRAY, AT(joined.member_keys.at), MEMBERS_MAX, AT(joined.member_keys.count),
      ENTRIES(struct listed_keys, listed_keys), .level = LEVEL_HOST_KEYS},
+    {U64, AT(joined.key_number), .level = LEVEL_HOST_KEYS},
 };
 
 static const struct field members[] = {

@@ -264,6 +264,8 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
         return rc;
     if (is_repeated) /* the members rely on the keys that this host has reported (rpc/keyring.h) */
         joined.keys = c.keys.shared;
+    else if (c.keys.own.number > 0 && joined.key_number > 0) /* its new key needs no rotation */
+        c.keys.own.number = joined.key_number;
     config_note_members(&c, &joined);
     rc = config_finish_join(state_dir, &c);
     if (rc < 0)

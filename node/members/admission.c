@@ -61,7 +61,8 @@ static void refuse(struct admissions *all, struct join_request *r, const char *n
 static void welcome(struct admission *a)
 {
     const struct host *h = a->all->host;
-    struct peer_joined answer = {.keys = h->config.keys.shared};
+    struct peer_joined answer = {.keys = h->config.keys.shared,
+                                 .key_number = h->config.keys.own.number};
     if (answer.keys.count == 0)
         answer.member_keys = h->config.keys.members;
     uint32_t seat = membership_seat(&h->membership, a->join.node_id);

@@ -243,7 +243,8 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
     } else if (is_rising(h)) {
         admin_reply_error(r, FORMATTED("the hosts are still exchanging their own keys, which then "
                                        "replace the shared key; start all members, check %s, and "
-                                       "run the command again",
+                                       "run the command again. If a host has gone back to the previous "
+                                       "version, run the command there",
                                        COMMAND("upgrade")));
     } else {
         k->request = r;

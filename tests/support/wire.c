@@ -267,6 +267,7 @@ static void fill_host_keys(struct wire_samples *s, struct prng *r)
             fill_key_id(&k->trusted.at[i].keys.next, r);
     }
     s->messages[WIRE_JOINED].joined.member_keys = k->trusted;
+    s->messages[WIRE_JOINED].joined.key_number = k->number;
     fill_key_id(&s->messages[WIRE_JOIN].join.key, r);
 }
 
@@ -697,7 +698,7 @@ static bool same_joined(const struct peer_joined *a, const struct peer_joined *b
             strcmp(a->members[i].address, b->members[i].address) != 0)
             return false;
     return strcmp(a->refused, b->refused) == 0 && same_keys(&a->keys, &b->keys) &&
-           same_key_list(&a->member_keys, &b->member_keys);
+           same_key_list(&a->member_keys, &b->member_keys) && a->key_number == b->key_number;
 }
 
 static bool same_bytes(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t b_size)

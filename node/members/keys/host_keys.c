@@ -113,7 +113,8 @@ static bool has_all_keys(const struct host *h, const struct key_list *list)
     EACH_SEAT (h, i) {
         const struct peer_host_keys report = host_keys_report(h, i);
         const struct public_keys *listed = key_list_find(list, h->membership.members[i].node);
-        if (report.number > 0 && !(listed && public_keys_equal(listed, &report.own)))
+        if (report.number > 0 && report.is_stored &&
+            !(listed && public_keys_equal(listed, &report.own)))
             return false;
     }
     return true;

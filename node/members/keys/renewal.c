@@ -28,11 +28,14 @@ uint32_t renewal_missing(const struct host *h)
     return seats;
 }
 
+/* A host that has missed a request, as in a restart, follows the members that have renewed. */
 static uint64_t highest_wanted(const struct host *h)
 {
     uint64_t wanted = 0;
-    EACH_SEAT (h, i)
-        wanted = MAX(wanted, host_keys_report(h, i).wanted);
+    EACH_SEAT (h, i) {
+        const struct peer_host_keys report = host_keys_report(h, i);
+        wanted = MAX(wanted, MAX(report.wanted, report.number));
+    }
     return wanted;
 }
 

@@ -59,6 +59,20 @@ def a_rotation_fails_and_names_the_member_with_a_frozen_disk(c):
         check(secrets_in(c.state(k))[0] not in keys, "n%d uses a key that existed before the second command" % k)
 
 
+@test(unfinished=True)
+def a_member_that_could_not_store_its_new_key_renews_it_after_a_restart(c):
+    rotate(c)
+    add(c, 4, LEARNER)
+    before = keys_of(c, c.running())
+    os.mkdir(c.state(4, "keys.new")) # in the way of the next version
+    check_rotation_fails(c, 1, 4)
+    c.kill(4)
+    os.rmdir(c.state(4, "keys.new"))
+    c.start(4)
+    wait_until(lambda: all(len(keys) == 1 and keys != before[k] for k, keys in keys_of(c, before).items()), 20,
+               "each host has a new key")
+
+
 @test(verify=False, unfinished=True)
 def a_rotation_succeeds_once_the_missing_member_is_removed(c):
     add(c, 4, LEARNER)

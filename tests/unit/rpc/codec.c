@@ -218,6 +218,7 @@ Test(codec, missing_keys_of_a_join_and_of_its_answer_are_zero)
 
     m = s->messages[WIRE_JOINED];
     m.joined.member_keys = (struct key_list){};
+    m.joined.key_number = 0;
     expect_zero_if_missing(&s->messages[WIRE_JOINED], 5, &m);
     wire_samples_free(s);
 }
