@@ -127,10 +127,10 @@ int keyfile_read(const char *state_dir, struct credentials *c, char *error, size
         snprintf(error, error_size, "%s", TLS_CHECK_ADVICE);
     else if (rc < 0)
         snprintf(error, error_size,
-                 "%s/%s: %s; this host cannot connect without its key. Below feature level 17, copy "
-                 "the file `keys` from another host. From that level on, move the state directory "
-                 "aside, and run on a member: paxfs member replace NAME NAME; or, if no other host "
-                 "has the files, run: paxfs recover --force-new-cluster",
+                 "%s/%s: %s; this host cannot connect without its key. Restore the file; below "
+                 "feature level 17, copy it from another host. Otherwise move the state directory "
+                 "aside, and run on a member: paxfs member replace NAME NAME. If no other host has "
+                 "the files, instead run: paxfs recover --force-new-cluster",
                  state_dir, name, rc == -EBADMSG ? "damaged" : strerror(-rc));
     return rc;
 }
