@@ -21,7 +21,7 @@
  * together: so another value belongs to a new level (base/level.h), and the old one governs until
  * the cluster has that.
  *
- * The same holds for the lengths of texts in rpc/codec.h, for keys (rpc/keyring.h), for what space
+ * The same holds for the lengths of texts in rpc/codec.h, for keys (rpc/tls/keyring.h), for what space
  * costs (fs/store/space.h), and in consensus/ for ROUND_MAX, VOTE_RUNS_MAX, the leases' lengths and
  * the bounds of membership.h. */
 

@@ -13,7 +13,7 @@
 #include "consensus/message.h"
 #include "base/limits.h"
 #include "rpc/frame.h"
-#include "rpc/keyring.h"
+#include "rpc/tls/keyring.h"
 #include "rpc/proof/proofs.h"
 #include "rpc/tls/key_list.h"
 

@@ -198,7 +198,7 @@ bool seats_dials(const struct transport *t, uint32_t index);
 /* The mask of the members whose ids are in @alive. */
 uint32_t seats_mask(const struct transport *t, const struct peer_alive *alive);
 
-/* ---- tls/trust.c: whose connection it is ---- */
+/* ---- trust.c: whose connection it is ---- */
 
 /* Returns true if the other end of @c has proved a key of @node, or the shared key. */
 bool trust_is_node(const struct transport *t, const struct connection *c, uint64_t node);

@@ -262,7 +262,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
         rc = check_cluster(state_dir, &c, &joined);
     if (rc < 0 || (is_repeated && moving_has_run(state_dir)))
         return rc;
-    if (is_repeated) /* the members rely on the keys that this host has reported (rpc/keyring.h) */
+    if (is_repeated) /* the members rely on the keys that this host has reported (rpc/tls/keyring.h) */
         joined.keys = c.keys.shared;
     else if (c.keys.own.number > 0 && joined.key_number > 0) /* its new key needs no rotation */
         c.keys.own.number = joined.key_number;

@@ -12,7 +12,7 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
-#include "node/members/tokens.h"
+#include "node/members/keys/tokens.h"
 #include "rpc/join_client.h"
 
 #define ANSWER_NS (8 * NS_PER_S)

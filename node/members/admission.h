@@ -1,7 +1,7 @@
 /* node/members/admission.h: admits a host that has an invitation. Any member can do so: it commits
  * the join to the log, then sends the member list and the keys to the new host. A member
- * that repeats its join proves its stored key instead of its token (node/members/tokens.h). Loop
- * thread.
+ * that repeats its join proves its stored key instead of its token (node/members/keys/tokens.h).
+ * Loop thread.
  */
 #ifndef NODE_MEMBERS_ADMISSION_H
 #define NODE_MEMBERS_ADMISSION_H

@@ -1,7 +1,7 @@
 /* node/members/keys.h: stores this host's keys when they change, and drives the modules in keys/.
  * Below LEVEL_HOST_KEYS it also distributes the shared keys: each host sends its stored ones to the
- * others, adopts newer ones, and retires old ones (rpc/keyring.h has the rules). Secret keys never
- * pass through the log, the store or a backup. Loop thread. */
+ * others, adopts newer ones, and retires old ones (rpc/tls/keyring.h has the rules). Secret keys
+ * never pass through the log, the store or a backup. Loop thread. */
 #ifndef NODE_MEMBERS_KEYS_H
 #define NODE_MEMBERS_KEYS_H
 

@@ -3,7 +3,7 @@
 #ifndef RPC_TLS_CREDENTIALS_H
 #define RPC_TLS_CREDENTIALS_H
 
-#include "rpc/keyring.h"
+#include "rpc/tls/keyring.h"
 #include "rpc/tls/key_list.h"
 
 enum { RETIRED_KEYS_MAX = 8 };

@@ -7,8 +7,7 @@
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/keys/host_keys.h"
-#include "node/members/members.h"
-#include "node/members/tokens.h"
+#include "node/members/keys/tokens.h"
 
 /* A member reconnects sooner than this when its key has changed. */
 constexpr uint64_t ABSENT_NS = 2 * NS_PER_S;
@@ -92,12 +91,9 @@ static bool find_unregistered(const struct host *h, uint32_t seat, struct public
     return report.is_stored && membership_accepts_keys(m, keys);
 }
 
-static void on_registered(void *renewal, int error, const struct fs_outcome *)
+static void on_registered(void *renewal, int, const struct fs_outcome *)
 {
-    struct renewal *r = renewal;
-    r->is_registering = false;
-    if (error == 0 && r->host->stop_phase == STOP_NOT)
-        members_follow(r->host);
+    ((struct renewal *)renewal)->is_registering = false; /* the membership shows the result */
 }
 
 /* The leader does this for all members, because an arbiter cannot submit a command. */

@@ -1,4 +1,4 @@
-"""A used join token obtains nothing (node/members/tokens.h), and its host can still repeat `paxfs join`."""
+"""A used join token obtains nothing (node/members/keys/tokens.h), and its host can still repeat `paxfs join`."""
 import os, re, shutil
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-#include "rpc/keyring.h"
+#include "rpc/tls/keyring.h"
 
 #include <criterion/criterion.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* rpc/tls/trust.c: ties each connection to the node whose key it has proved. */
+/* rpc/trust.c: ties each connection to the node whose key it has proved. */
 #include "base/assert.h"
 #include "rpc/transport_internal.h"
 

@@ -1,4 +1,4 @@
-/* node/members/tokens.h: decides whether a join token still admits its holder. Loop thread.
+/* node/members/keys/tokens.h: decides whether a join token still admits its holder. Loop thread.
  *
  * From LEVEL_HOST_KEYS on, a token is spent as soon as the log has admitted its host. The rest of
  * this comment is about the levels below it.
@@ -16,8 +16,8 @@
  *
  * A member that is behind can take a spent token for an open one. Only a check that follows a
  * barrier may therefore admit a host. */
-#ifndef NODE_MEMBERS_TOKENS_H
-#define NODE_MEMBERS_TOKENS_H
+#ifndef NODE_MEMBERS_KEYS_TOKENS_H
+#define NODE_MEMBERS_KEYS_TOKENS_H
 
 #include "node/host/host.h"
 

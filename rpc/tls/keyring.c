@@ -1,4 +1,4 @@
-#include "rpc/keyring.h"
+#include "rpc/tls/keyring.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* rpc/keyring.h: the keys of a cluster: who knows one belongs to it. Pure, but for random numbers.
+/* rpc/tls/keyring.h: the keys of a cluster: who knows one belongs to it. Pure, but for random
+ * numbers.
  *
  * There is one key, or, while it is replaced (`paxfs keys rotate`), also those before it. Each
  * member keeps its own ring and tells the others what is in it; nobody coordinates. Two rules keep
@@ -7,8 +8,8 @@
  *  2. One ends the keys before K only when every member has told that it has K.
  * For of two rings take the one that begins later, with K: the other's owner had K, and has ended
  * only keys before one that is no newer. */
-#ifndef RPC_KEYRING_H
-#define RPC_KEYRING_H
+#ifndef RPC_TLS_KEYRING_H
+#define RPC_TLS_KEYRING_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-#include "node/members/tokens.h"
+#include "node/members/keys/tokens.h"
 
 #include <string.h>
 
