@@ -37,6 +37,12 @@ enum {
     /* Each host authenticates with its own key pair. The membership has the public keys of the
      * members and of the join tokens, and no secret (docs/internals/keys.md). */
     LEVEL_HOST_KEYS = LEVEL_BEGUN,
+    /* Hosts tell each other which files they change and use, and a change returns only after the
+     * others have corrected their kernels' copies (docs/internals/settling.md). Inodes get no marks.
+     */
+    LEVEL_SETTLING = LEVEL_BEGUN,
+    /* The writeback of a mapping names the bytes that it changes, and leaves the others. */
+    LEVEL_MASKED_WRITES = LEVEL_BEGUN,
     /* The highest feature level that users run. */
     LEVEL_FINISHED = LEVEL_FLOOR,
 };
