@@ -38,10 +38,10 @@ static const char mount_usage[] =
     "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--keep-options] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
-    "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, relaxed,\n"
-    "                            buffered, parallel, and generic mount(8) options. They are\n"
-    "                            added to those of a dead mount or of /etc/fstab, unless one\n"
-    "                            of them is defaults\n"
+    "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=pages, cache=none,\n"
+    "                            relaxed, buffered, parallel, and generic mount(8) options.\n"
+    "                            They are added to those of a dead mount or of /etc/fstab,\n"
+    "                            unless one of them is defaults\n"
     "  --keep-options            also keep the options of a mount that was unmounted\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 

@@ -17,7 +17,7 @@ struct fs_attr {
     uint32_t nlink;
     uint32_t uid, gid;
     uint32_t rdev;
-    uint32_t mark; /* fs/mark.h; not part of an encoded outcome */
+    uint32_t mark; /* migrate/old_marks.h; not part of an encoded outcome */
     uint64_t slot; /* of the last change; known of what was read from a store alone */
 };
 _Static_assert(sizeof(struct fs_attr) == 88, "it is part of the takeover state");

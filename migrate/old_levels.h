@@ -63,7 +63,8 @@ enum {
      * store has stubs instead of file data, and it receives the writes of other hosts without their
      * data (docs/internals/light-members.md). */
     LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
-    /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file.
+    /* A truncation or an append marks its inode (migrate/old_marks.h).
+     * FS_CLAIM accepts a regular file.
      * Administrative commands carry their conditions. The log records the closing of a written
      * file. Members report their incidents, and which members they cannot connect to.
      * The membership record contains the names of removed members. A write-behind change cannot

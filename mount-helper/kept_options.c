@@ -13,6 +13,8 @@
 #include "mount-helper/fstab.h"
 
 #define NOTE "mount-options"
+/* The last line of the record. The last release omits it, and also the option cache=pages. */
+#define FORMAT_LINE "format=2\n"
 /* If /etc/fstab has one of these, an exception lasts for only one mount. */
 #define RESTRICTIONS (MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOSYMFOLLOW)
 
@@ -131,9 +133,14 @@ static bool read_field(char **text, const char *key, char out[ESCAPED_SIZE])
 static bool read_last(const char *state_dir, struct last_mount *last)
 {
     char text[NOTE_SIZE], *at = text;
-    return note_read(state_dir, NOTE, text, sizeof text) == 0 &&
-           read_field(&at, "dir=", last->dir) && read_field(&at, "options=", last->options) &&
-           read_field(&at, "fstab=", last->listed);
+    if (note_read(state_dir, NOTE, text, sizeof text) < 0 || !read_field(&at, "dir=", last->dir) ||
+        !read_field(&at, "options=", last->options) || !read_field(&at, "fstab=", last->listed))
+        return false;
+    size_t used = strlen(last->options);
+    if (strcmp(at, FORMAT_LINE) != 0 && !kept_options_parse(last->options).cache_given &&
+        fstab_names_cache_pages("/etc/fstab", state_dir, last->dir))
+        snprintf(last->options + used, sizeof last->options - used, ",cache=pages");
+    return true;
 }
 
 bool kept_options_last_dir(const char *state_dir, char *dir)
@@ -162,8 +169,8 @@ void kept_options_save(const char *state_dir, const char *dir, const struct moun
     }
     print_short(all, options);
     (void)fstab_options("/etc/fstab", state_dir, dir, listed, sizeof listed);
-    snprintf(text, sizeof text, "dir=%s\noptions=%s\nfstab=%s\n", ESCAPED(dir), ESCAPED(options),
-             ESCAPED(listed));
+    snprintf(text, sizeof text, "dir=%s\noptions=%s\nfstab=%s\n" FORMAT_LINE, ESCAPED(dir),
+             ESCAPED(options), ESCAPED(listed));
     if (note_read(state_dir, NOTE, saved, sizeof saved) == 0 && strcmp(saved, text) == 0)
         return;
     int rc = note_write(state_dir, NOTE, text);

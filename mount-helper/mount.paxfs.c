@@ -19,8 +19,8 @@
 static const char usage[] =
     "usage: mount.paxfs STATE_DIR DIR [-sfnv] [-o OPTIONS]\n"
     "Mount the paxfs filesystem of STATE_DIR on DIR, and start its daemon if necessary.\n"
-    "  -o ro, timeo=SECONDS, fallback=SECONDS, cache=none, relaxed, buffered, parallel,\n"
-    "     allow_other, and generic mount(8) options\n"
+    "  -o ro, timeo=SECONDS, fallback=SECONDS, cache=pages, cache=none, relaxed, buffered,\n"
+    "     parallel, allow_other, and generic mount(8) options\n"
     "  -s ignore unknown options   -f check, but do not mount   -n no mtab (ignored)   -v verbose\n"
     "Exit codes as for mount(8): 0 mounted, 1 usage or permission error, 2 system error,\n"
     "8 interrupted, 32 mount failed.\n";

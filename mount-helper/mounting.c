@@ -248,13 +248,14 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     struct buffer params = {0};
     char options[1024];
     options_print(&m->options, options, sizeof options);
-    pack_map(&params, 12);
+    pack_map(&params, 13);
     pack_key_text(&params, "dir", m->dir);
     pack_key_bool(&params, "read_only", (m->options.flags & MS_RDONLY) != 0);
     pack_key_bool(&params, "keeps_atimes", (m->options.flags & (MS_RDONLY | MS_NOATIME)) != 0);
     pack_key_u64(&params, "timeo_ns", m->options.timeo_ns);
     pack_key_u64(&params, "fallback_ns", m->options.fallback_ns);
     pack_key_bool(&params, "cache_none", m->options.cache_none);
+    pack_key_bool(&params, "cache_pages", m->options.cache_pages);
     pack_key_bool(&params, "buffered", m->options.is_buffered);
     pack_key_bool(&params, "relaxed", m->options.is_relaxed);
     pack_key_bool(&params, "parallel", m->options.is_parallel);
@@ -418,7 +419,7 @@ static const char *changed_fixed_option(const struct mounting *m)
     const struct mount_options *o = &m->options;
     struct mount_options now = {0};
     bool is_unknown = !kept_options_of_last(m->launch.state_dir, m->dir, &now);
-    if (o->cache_given && (is_unknown || o->cache_none != now.cache_none))
+    if (o->cache_given && (is_unknown || o->cache_none != now.cache_none || o->cache_pages != now.cache_pages))
         return "cache=";
     if (o->timeo_given && (is_unknown || o->timeo_ns != now.timeo_ns))
         return "timeo=";

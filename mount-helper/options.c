@@ -109,10 +109,11 @@ static int parse_cache(const char *text, size_t size, struct mount_options *o, c
 {
     o->cache_given = true;
     o->cache_none = text_is(text, size, "cache=none");
-    if (o->cache_none || text_is(text, size, "cache=pages"))
+    o->cache_pages = text_is(text, size, "cache=pages");
+    if (o->cache_none || o->cache_pages)
         return 0;
     snprintf(error, error_size,
-             "mount option '%.*s': unknown cache mode; use cache=pages (the default) or cache=none",
+             "mount option '%.*s': unknown cache mode; use cache=pages or cache=none, or omit it",
              (int)size, text);
     return -EINVAL;
 }
@@ -203,9 +204,9 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
     if (sloppy)
         return 0;
     snprintf(error, error_size,
-             "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=none, "
-             "fallback=SECONDS, relaxed, buffered, parallel, allow_other and the generic options "
-             "of mount(8)",
+             "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=pages, "
+             "cache=none, fallback=SECONDS, relaxed, buffered, parallel, allow_other and the "
+             "generic options of mount(8)",
              (int)size, text);
     return -EINVAL;
 }
@@ -260,6 +261,8 @@ void options_print(const struct mount_options *o, char *text, size_t room)
         snprintf(text, room, "timeo=%llu.%09llu%s%s", (unsigned long long)(o->timeo_ns / NS_PER_S),
                  (unsigned long long)(o->timeo_ns % NS_PER_S), o->cache_none ? ",cache=none" : "",
                  o->contexts);
+    if (o->cache_pages && (size_t)size < room)
+        size += snprintf(text + size, room - (size_t)size, ",cache=pages");
     if (o->is_buffered && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",buffered");
     if (o->is_relaxed && (size_t)size < room)

@@ -12,7 +12,8 @@ struct mount_options {
     unsigned long flags; /* for mount(2): MS_RDONLY, MS_NOSUID, MS_REMOUNT, ... */
     uint64_t timeo_ns;   /* a call that waits longer fails with EIO; 0: waits for ever */
     char contexts[512];  /* the SELinux options, each after a comma */
-    bool cache_none;     /* reads bypass the page cache */
+    bool cache_none;     /* even libraries and io_uring bypass the page cache */
+    bool cache_pages;    /* read-only descriptors use the page cache */
     bool is_buffered;    /* a remount cannot change it */
     bool is_relaxed;     /* a remount cannot change it */
     bool is_parallel;    /* a remount cannot change it */

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/linux/mount_table.h"
 #include "base/log.h"
 #include "mount-helper/holder/holding.h"
 #include "node/node.h"
@@ -28,7 +29,7 @@ struct mounting {
     struct admin_request *request; /* NULL: the mount of a former daemon goes on */
     int fd;
     char dir[MOUNT_DIR_SIZE];
-    bool read_only, keeps_atimes, is_direct, is_buffered, is_relaxed, is_parallel;
+    bool read_only, keeps_atimes, is_direct, caches_pages, is_buffered, is_relaxed, is_parallel;
     uint64_t timeo_ns, fallback_ns;
     enum name_probe name_probe;
     enum uring_probe uring_probe;
@@ -55,6 +56,8 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.timeo_ns = m->timeo_ns;
     e->name_probe = m->name_probe;
     e->uring_probe = m->uring_probe;
+    e->caches_pages = m->caches_pages;
+    e->knows_cache_pages = true;
     e->is_relaxed = m->is_relaxed;
     e->is_parallel = m->is_parallel;
     e->layout = TAKEOVER_LAYOUT | (m->is_buffered ? TAKEOVER_IS_BUFFERED : 0);
@@ -86,6 +89,19 @@ void mounts_tick(void *node)
         look_at_options(n);
 }
 
+static const char *cache_mode_of(const struct mounting *m)
+{
+    if (m->is_direct)
+        return "none";
+    return m->caches_pages ? "pages" : "default";
+}
+
+/* For a mount of the last release. */
+static bool lists_cache_pages(const struct node *n, const struct mounting *m)
+{
+    return !m->is_direct && fstab_names_cache_pages("/etc/fstab", n->host.state_dir, m->dir);
+}
+
 /* Starts to serve the mount. No other mount is there, or being released. 0 or -errno. */
 static int start_frontend(struct node *n, const struct mounting *m)
 {
@@ -114,6 +130,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .current_pages = h->takeover ? h->takeover->current_pages : NULL,
         .lost_pages = h->takeover ? &h->takeover->lost_pages : NULL,
         .is_direct = m->is_direct,
+        .caches_pages = m->caches_pages,
         .is_buffered = m->is_buffered,
         .is_relaxed = m->is_relaxed,
         .is_parallel = m->is_parallel,
@@ -147,7 +164,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     pthread_mutex_unlock(&h->mount.lock);
     notifier_on_mount(&n->notifier, config.resumes);
     log_event(LOG_INFO, "event=mounted dir=\"%s\" read_only=%d cache=%s",
-              ESCAPED_IN_QUOTES(h->mount.dir), h->mount.read_only, m->is_direct ? "none" : "pages");
+              ESCAPED_IN_QUOTES(h->mount.dir), h->mount.read_only, cache_mode_of(m));
     return 0;
 }
 
@@ -190,6 +207,10 @@ int mounts_resume(struct node *n, int fd)
                          .uring_probe = e->uring_probe,
                          .timeo_ns = e->mount.timeo_ns};
     memcpy(m.dir, e->mount.dir, sizeof m.dir);
+    if (!e->knows_cache_pages)
+        e->caches_pages = lists_cache_pages(n, &m);
+    e->knows_cache_pages = true;
+    m.caches_pages = e->caches_pages;
     return start_frontend(n, &m);
 }
 
@@ -320,6 +341,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->read_only = admin_get_bool(params, "read_only", false);
     m->keeps_atimes = admin_get_bool(params, "keeps_atimes", false);
     m->is_direct = admin_get_bool(params, "cache_none", false);
+    m->caches_pages = admin_get_bool(params, "cache_pages", lists_cache_pages(n, m));
     m->is_buffered = admin_get_bool(params, "buffered", false);
     m->is_relaxed = admin_get_bool(params, "relaxed", false);
     m->is_parallel = admin_get_bool(params, "parallel", false);

@@ -63,7 +63,7 @@ _paxfs() {
         words='none'
         ;;
     -o)
-        words='ro sync relaxed buffered parallel timeo= fallback= cache=none allow_other'
+        words='ro sync relaxed buffered parallel timeo= fallback= cache=pages cache=none allow_other'
         ;;
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in

@@ -7,7 +7,7 @@
  *
  * Methods: status {} · stats {} (node/report/stats.h) · verify {} · stop {} · transfer {}
  * mount {dir, read_only, keeps_atimes, timeo_ns, fallback_ns, cache_none, buffered, relaxed,
- *     parallel} + fd -> {fallback_ns, cache_none, buffered, relaxed, parallel}
+ *     parallel, cache_pages} + fd -> {fallback_ns, cache_none, buffered, relaxed, parallel}
  * backup {} + fd, a pipe's end to write to -> {slot, bytes, behind}: answered once all is written
  * catch_up {} -> {is_current}: answered once this host has all that was acknowledged, or in 2 s
  * examine {} -> {members}: clocks, accounts and ways back, for `paxfs doctor`

@@ -196,6 +196,30 @@ bool fstab_options(const char *path, const char *state_dir, const char *dir, cha
     return false;
 }
 
+/* The last cache= counts. */
+static bool has_cache_pages(char *options)
+{
+    bool has = false;
+    for (const char *option; (option = strsep(&options, ","));)
+        if (strncmp(option, "cache=", strlen("cache=")) == 0)
+            has = strcmp(option, "cache=pages") == 0;
+    return has;
+}
+
+bool fstab_names_cache_pages(const char *path, const char *state_dir, const char *dir)
+{
+    bool names = false;
+    for (unsigned i = 0;; i++) {
+        struct search s = {.state_dir = state_dir, .skip = i};
+        if (!find(path, &s))
+            return names;
+        if (strcmp(s.found.mnt_dir, dir) == 0)
+            return has_cache_pages(s.found.mnt_opts);
+        if (i == 0)
+            names = has_cache_pages(s.found.mnt_opts);
+    }
+}
+
 int fstab_source(const char *path, unsigned index, char *state_dir)
 {
     struct search s = {.skip = index};

@@ -35,6 +35,10 @@ int fstab_find_in_use(const char *path, const char *state_dir, char *dir);
  * one, returns false and sets @options to "". */
 bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
                    size_t size);
+/* Whether the entry of @state_dir, preferably that for @dir, has the option cache=pages. The last
+ * release does not record that option, so nothing else shows whether one of its mounts names it.
+ * Does not access @dir. */
+bool fstab_names_cache_pages(const char *path, const char *state_dir, const char *dir);
 /* Sets @state_dir to the source of entry number @index, from 0. Returns 0 or -ENOENT. */
 int fstab_source(const char *path, unsigned index, char *state_dir);
 /* Sets @state_dir to the source of the entry whose mount point resolves to @dir. As above. */

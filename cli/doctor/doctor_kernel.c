@@ -14,8 +14,8 @@ static const struct {
      "the kernel may cache no names, because it does not invalidate them reliably, so paths are "
      "many times slower to resolve; Linux 7.1.4, and versions before 6.19, do not have this fault"},
     {"maps_direct_files",
-     "cache=none is unavailable, and writes through O_RDWR descriptors are not atomic; Linux 6.6 "
-     "removes these limits"},
+     "cache=none is unavailable, a read of a growing file can return NUL bytes, and writes through "
+     "O_RDWR descriptors are not atomic; Linux 6.6 removes these limits"},
 };
 
 void doctor_look_at_kernel(struct doctor *d)

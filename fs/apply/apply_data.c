@@ -5,7 +5,6 @@
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_space.h"
-#include "fs/mark.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
@@ -14,6 +13,7 @@
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
+#include "migrate/old_marks.h"
 #include "migrate/old_rules.h"
 #include "migrate/store/old_space.h"
 
@@ -56,10 +56,9 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
     return rc ? rc : apply_check_space(a, growth);
 }
 
-static void mark(const struct apply *a, struct inode *inode, enum mark_kind kind)
+static void mark(const struct apply *a, struct inode *inode, enum old_mark_cause cause)
 {
-    if (!old_rule_applies(a->s->membership.level, OLD_NO_MARKS))
-        inode->attr.mark = mark_renew(inode->attr.mark, kind, a->time_ns);
+    inode->attr.mark = old_mark_renew(a->s->membership.level, inode->attr.mark, cause, a->time_ns);
 }
 
 /* The number of bytes that a write at @offset stores. */
@@ -102,7 +101,7 @@ int apply_write(struct apply *a)
         if (offset + size > inode.attr.size)
             inode.attr.size = offset + size;
         if (a->c->flags & FS_WRITE_APPEND)
-            mark(a, &inode, MARK_LOG);
+            mark(a, &inode, OLD_MARK_APPEND);
         rc = apply_put_modified(a, &inode);
         apply_emit_data(a, &inode.attr, offset, size);
     }
@@ -178,7 +177,7 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t gro
         return rc;
     inode->attr.size = size;
     if (size < old)
-        mark(a, inode, MARK_SHRUNK);
+        mark(a, inode, OLD_MARK_TRUNCATION);
     apply_emit_data(a, &inode->attr, size < old ? size : old,
                     size < old ? old - size : size - old);
     return 0;

@@ -4,7 +4,8 @@
  * the kernel serves from its page cache. For a file with cached pages, it therefore counts the
  * nearest events that it does see:
  *
- * - An OPEN of a descriptor that will read these pages, which includes execve().
+ * - An OPEN of a descriptor that may read these pages, which includes execve(). Even a direct
+ * descriptor uses them for sendfile().
  * - The GETATTR that the kernel sends before a cached read if the attributes have expired. While
  * the atime of an open file is a day old, other replies give them no timeout, so that a stat()
  * before each read does not hide the reads.
@@ -24,7 +25,7 @@
 
 /* The daemon has served the data of the file or symbolic link with the attributes @attr. */
 void access_times_on_read(struct frontend *f, const struct fs_attr *attr);
-/* A descriptor that uses the page cache was opened with @flags, and the kernel keeps the pages. */
+/* A cached or read-only descriptor was opened with @flags, and the kernel keeps the pages. */
 void access_times_on_open(struct frontend *f, const struct fs_attr *attr, int flags);
 /* The kernel has requested @attr for the open file @handle. */
 void access_times_on_getattr(struct frontend *f, const struct fs_attr *attr, uint64_t handle);

@@ -28,16 +28,13 @@ static const struct rule {
     {DESCRIPTOR_DIRECT, .with = OPEN_WRITES},
     /* A cached read of these pages would fail. */
     {DESCRIPTOR_DIRECT, .with = FILE_HAS_LOST_PAGES},
-    /* The file has nothing to cache, and may be a new log. */
-    {DESCRIPTOR_DIRECT, .with = FILE_IS_EMPTY},
-    /* The file is likely to shrink again, and a cached read could then return zeros. */
-    {DESCRIPTOR_DIRECT, .with = FILE_HAS_SHRUNK},
-    /* A shell reads byte by byte, or passes the descriptor to a program that may use io_uring. */
-    {DESCRIPTOR_CACHED, .with = FILE_IS_LOG | OPENER_IS_SHELL},
-    /* A shipper keeps its descriptor through logrotate's `copytruncate`. */
-    {DESCRIPTOR_DIRECT, .with = FILE_IS_LOG},
-    /* Most files are written once. */
-    {DESCRIPTOR_CACHED, .with = 0},
+    /* The administrator prefers fast reads to exact ones beside a growing file. */
+    {DESCRIPTOR_CACHED, .with = OPTION_CACHE_PAGES},
+    /* Mapping a direct descriptor drops all pages of the file, so each start of a program would
+     * read its libraries again. */
+    {DESCRIPTOR_CACHED, .with = FILE_IS_ELF},
+    /* A cached read can return the padding of the last page while the file grows. */
+    {DESCRIPTOR_DIRECT, .with = 0},
 };
 
 /* Only with the mount option, because a thread's first shared mapping of the file can deadlock with

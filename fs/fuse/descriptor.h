@@ -1,8 +1,9 @@
 /* fs/fuse/descriptor.h: decides how a new descriptor of a regular file is served.
  *
  * A cached descriptor is faster, but only a direct one (FOPEN_DIRECT_IO) has atomic writes, and
- * exact reads during a truncation. The choice is made at open, and lasts until the descriptor is
- * closed. Pure. */
+ * exact reads while the file grows: the kernel finds the last page before it loads the size, and a
+ * reader that is preempted in between copies NUL bytes. The choice is made at open, and lasts until
+ * the descriptor is closed. Pure. */
 #ifndef FS_FUSE_DESCRIPTOR_H
 #define FS_FUSE_DESCRIPTOR_H
 
@@ -13,19 +14,17 @@ enum descriptor_fact {
     OPEN_O_DIRECT = 1 << 3,
     OPEN_EXECUTES = 1 << 4,
     OPTION_CACHE_NONE = 1 << 5,
-    OPTION_PARALLEL = 1 << 6,
-    KERNEL_MAPS_DIRECT = 1 << 7,   /* a direct descriptor can be mapped as shared (Linux 6.6) */
-    KERNEL_ORDERS_WRITES = 1 << 8, /* parallel writes exclude the writeback of mappings (6.9) */
-    KERNEL_LOSES_OFFSET = 1 << 9,  /* fs/fuse/system/io_uring.h */
-    FILE_IN_SNAPSHOT = 1 << 10,
-    FILE_IN_STALE_VIEW = 1 << 11,
-    FILE_IS_EMPTY = 1 << 12,
-    FILE_HAS_SHRUNK = 1 << 13,
-    FILE_IS_LOG = 1 << 14,
+    OPTION_CACHE_PAGES = 1 << 6,
+    OPTION_PARALLEL = 1 << 7,
+    KERNEL_MAPS_DIRECT = 1 << 8,   /* a direct descriptor can be mapped as shared (Linux 6.6) */
+    KERNEL_ORDERS_WRITES = 1 << 9, /* parallel writes exclude the writeback of mappings (6.9) */
+    KERNEL_LOSES_OFFSET = 1 << 10, /* fs/fuse/system/io_uring.h */
+    FILE_IN_SNAPSHOT = 1 << 11,
+    FILE_IN_STALE_VIEW = 1 << 12,
+    FILE_IS_ELF = 1 << 13,
+    FILE_HAS_LOST_PAGES = 1 << 14, /* fs/fuse/tables/lost_pages.h */
     OPENER_USES_URING = 1 << 15,
-    OPENER_IS_SHELL = 1 << 16,
-    FILE_HAS_LOST_PAGES = 1 << 17, /* fs/fuse/tables/lost_pages.h */
-    DESCRIPTOR_ALL_FACTS = (1 << 18) - 1,
+    DESCRIPTOR_ALL_FACTS = (1 << 16) - 1,
 };
 
 enum descriptor_mode {
@@ -36,7 +35,8 @@ enum descriptor_mode {
 
 enum descriptor_mode descriptor_decide(unsigned facts);
 
-/* A fact about the opener costs a query of /proc, so it is examined only if this returns true. */
+/* A fact that costs a query of /proc or a read of the file is examined only if this returns true.
+ */
 static inline bool descriptor_depends_on(unsigned facts, enum descriptor_fact fact)
 {
     return descriptor_decide(facts | fact) != descriptor_decide(facts);

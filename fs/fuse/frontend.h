@@ -133,7 +133,8 @@ struct frontend_config {
     struct streams *streams;               /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
     bool is_relaxed;                       /* the mount option */
-    bool is_direct;         /* cache=none: read() bypasses the page cache */
+    bool is_direct;         /* the mount option cache=none */
+    bool caches_pages;      /* the mount option cache=pages */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
     bool has_new_node_id;   /* that daemon had another one, because the log was lost */
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */

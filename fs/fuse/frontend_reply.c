@@ -10,10 +10,9 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "fs/fuse/open_mode.h"
 #include "fs/fuse/refused_pages.h"
-#include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/service.h"
-#include "fs/mark.h"
 
 /* The size that stdio and others take for their buffers: large, for fewer requests, but below
  * malloc's threshold for mapping. */
@@ -173,46 +172,6 @@ uint64_t next_handle(const struct frontend *f, int flags)
     return first + (kind - first) % HANDLE_KINDS;
 }
 
-static unsigned facts_of_flags(int flags)
-{
-    return ((flags & O_ACCMODE) != O_WRONLY ? OPEN_READS : 0) |
-           ((flags & O_ACCMODE) != O_RDONLY ? OPEN_WRITES : 0) |
-           (flags & O_APPEND ? OPEN_APPENDS : 0) | (flags & O_DIRECT ? OPEN_O_DIRECT : 0) |
-           (flags & OPEN_TO_EXECUTE ? OPEN_EXECUTES : 0);
-}
-
-static unsigned facts_of_mount(const struct frontend *f)
-{
-    return (f->config.is_direct ? OPTION_CACHE_NONE : 0) |
-           (f->config.is_parallel ? OPTION_PARALLEL : 0) |
-           (f->kernel.maps_direct ? KERNEL_MAPS_DIRECT : 0) |
-           (f->kernel.can_repeat ? KERNEL_ORDERS_WRITES : 0) |
-           (f->kernel.guards_uring ? KERNEL_LOSES_OFFSET : 0);
-}
-
-static unsigned facts_of_file(struct frontend *f, const struct fs_attr *attr)
-{
-    /* The store's time stops while the cluster is idle, and this host's clock may be behind. */
-    uint64_t store_ns = store_time_ns(f->config.store), wall_ns = clock_wall_ns();
-    enum mark_kind mark = mark_kind_at(attr->mark, MAX(store_ns, wall_ns));
-    return (attr->size == 0 ? FILE_IS_EMPTY : 0) | (mark == MARK_LOG ? FILE_IS_LOG : 0) |
-           (mark == MARK_SHRUNK ? FILE_HAS_SHRUNK : 0) |
-           (refused_pages_exist(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0);
-}
-
-enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts)
-{
-    struct frontend *f = fuse_req_userdata(fuse);
-    pid_t thread = fuse_req_ctx(fuse)->pid;
-    unsigned facts = facts_of_flags(flags) | facts_of_mount(f) | file_facts;
-    if (descriptor_depends_on(facts, OPENER_IS_SHELL) && caller_is_shell(thread))
-        facts |= OPENER_IS_SHELL;
-    if (descriptor_depends_on(facts, OPENER_USES_URING) &&
-        uring_is_used_by(&f->uring_guard, thread, flags, clock_now_ns()))
-        facts |= OPENER_USES_URING;
-    return descriptor_decide(facts);
-}
-
 uint16_t opener_service(fuse_req_t fuse, int flags)
 {
     pid_t thread = (flags & O_ACCMODE) == O_RDWR ? fuse_req_ctx(fuse)->pid : 0;
@@ -233,12 +192,13 @@ static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_
 }
 
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                                uint16_t opener)
+                                uint16_t opener, unsigned file_facts)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
-    enum descriptor_mode mode = mode_of_open(fuse, flags, facts_of_file(f, attr));
+    file_facts |= refused_pages_exist(f, attr->ino) ? FILE_HAS_LOST_PAGES : 0;
+    enum descriptor_mode mode = open_mode_choose(fuse, flags, file_facts);
     file.direct_io = mode != DESCRIPTOR_CACHED;
     if (mode == DESCRIPTOR_PARALLEL)
         requests_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
@@ -289,7 +249,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
         return;
     }
     entry.ino = inode_refs_node(f->config.inodes, attr->ino);
-    struct fuse_file_info file = open_file(fuse, attr, flags, opener);
+    struct fuse_file_info file = open_file(fuse, attr, flags, opener, 0);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
         close_file(f, attr->ino, file.fh, flags);
         inode_refs_put(f->config.inodes, f->mount, attr->ino, 1);

@@ -3,7 +3,6 @@
 #ifndef FS_FRONTEND_REPLY_H
 #define FS_FRONTEND_REPLY_H
 
-#include "fs/fuse/descriptor.h"
 #include "fs/fuse/frontend_cache.h"
 
 /* Times as 64-bit two's complement: years 1677 to 2262. */
@@ -26,12 +25,10 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns);
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
                   uint16_t opener);
 
-/* Adds the facts of the request @fuse to @file_facts, and returns descriptor_decide() of them. */
-enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts);
 /* Opens the regular file @attr. The reply must be the next one of this thread. If it fails, call
- * close_file(). */
+ * close_file(). @file_facts: from open_mode_read_contents(). */
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                                uint16_t opener);
+                                uint16_t opener, unsigned file_facts);
 /* Undoes open_file(), at a RELEASE or if the reply did not reach the kernel. */
 void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags);
 /* Returns the service to record in a handle that is opened with @flags. The writeback of a mapping

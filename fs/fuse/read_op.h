@@ -33,6 +33,7 @@ struct found {
     bool has_hole;           /* the reply would report a hole */
     bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
     struct read_spans spans; /* of file data on a light member */
+    unsigned file_facts;     /* of an OPEN (fs/fuse/open_mode.h) */
     union {
         struct fs_attr attr;
         struct { /* in the snapshot, or in `memory` */

@@ -82,8 +82,10 @@ struct takeover_state {
     struct open_files_memory open_files;
     struct current_pages current_pages[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
     struct lost_pages_memory lost_pages;
-    bool is_relaxed; /* the mount option */
-    uint64_t floor;  /* node/takeover_floor.h */
+    bool is_relaxed;        /* the mount option */
+    uint64_t floor;         /* node/takeover_floor.h */
+    bool knows_cache_pages; /* false if the last release has made or served the mount */
+    bool caches_pages;      /* the mount option */
 };
 static_assert(offsetof(struct takeover_state, floor) % alignof(struct takeover_state) == 0,
               "the last release would not erase a field in its padding");

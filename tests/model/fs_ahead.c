@@ -277,10 +277,10 @@ static void run(uint32_t first, uint32_t last)
         EXPECT_REACHED(slots_at_current_level, STEPS / 8);
     EXPECT_REACHED(buffered, STEPS / 40 + 1);
     EXPECT_REACHED(snapshots, 8);
-    if (last >= LEVEL_FIFTEENTH) {
+    if (last >= LEVEL_MARKS && last < LEVEL_SETTLING)
         EXPECT_REACHED(buffered_with_mark, 15);
+    if (last >= LEVEL_FILE_CLAIMS)
         EXPECT_REACHED(file_claims, 25);
-    }
     cr_expect(reached_all(), REPLAY, seed);
     close_buffer();
     close(memory);

@@ -705,9 +705,10 @@ static void expect_situations(void)
         EXPECT_REACHED(shared_chunks, RARE_MIN);
         EXPECT_REACHED(tight_copies, RARE_MIN);
         EXPECT_REACHED(unshared_chunks, 3);
-        EXPECT_REACHED(marks, 30);
         EXPECT_REACHED(file_claims, 6);
     }
+    if (level >= LEVEL_MARKS && level < LEVEL_SETTLING)
+        EXPECT_REACHED(marks, 30);
     if (level >= LEVEL_ABSENT_FILES) {
         EXPECT_REACHED(waiting_files, RARE_MIN);
         EXPECT_REACHED(reclaimed_files, 2);

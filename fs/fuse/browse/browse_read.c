@@ -15,6 +15,7 @@
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/open_mode.h"
 #include "fs/fuse/stale_read.h"
 #include "fs/store/read/tree_snapshot_query.h"
 
@@ -335,7 +336,7 @@ static void reply_open(const struct read_op *op, const struct fs_attr *attr)
     struct fuse_file_info file = {.fh = attr->slot, .keep_cache = !browse_is_stale(op->node)};
     unsigned place = browse_is_stale(op->node) ? FILE_IN_STALE_VIEW : FILE_IN_SNAPSHOT;
     if (S_ISREG(attr->mode))
-        file.direct_io = mode_of_open(op->fuse, op->open_flags, place) != DESCRIPTOR_CACHED;
+        file.direct_io = open_mode_choose(op->fuse, op->open_flags, place) != DESCRIPTOR_CACHED;
     snapshot_use_note(&f->snapshot_use, file.fh, 1, clock_now_ns());
     if (fuse_reply_open(op->fuse, &file) < 0)
         snapshot_use_note(&f->snapshot_use, file.fh, -1, clock_now_ns());

@@ -13,6 +13,7 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/locks/lost_databases.h"
+#include "fs/fuse/open_mode.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/refused_pages.h"
@@ -124,6 +125,9 @@ static void look_at_opened(const struct read_op *op, struct store_reader *reader
                            struct found *found)
 {
     found->error = store_getattr(reader, op->ino, &found->u.attr);
+    if (found->error == 0 && S_ISREG(found->u.attr.mode))
+        found->file_facts =
+            open_mode_read_contents(fuse_req_userdata(op->fuse), reader, op->ino, op->open_flags);
 }
 
 /* The kernel keeps the listing of a directory that has not changed since it was read. */
@@ -152,10 +156,11 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         return;
     }
     struct fuse_file_info file =
-        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
+        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags), found->file_facts);
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
-    if (!file.direct_io && file.keep_cache && !op->is_stale)
+    bool is_reader = !file.direct_io || (op->open_flags & O_ACCMODE) == O_RDONLY;
+    if (is_reader && file.keep_cache && !op->is_stale)
         access_times_on_open(f, &found->u.attr, op->open_flags);
     if (fuse_reply_open(op->fuse, &file) < 0)
         close_file(f, op->ino, file.fh, op->open_flags);

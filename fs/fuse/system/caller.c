@@ -247,27 +247,6 @@ static bool read_link(pid_t thread, const char *file, char path[PATH_MAX])
     return size >= 0;
 }
 
-/* `comm` would be the name of a script. Only for BusyBox does it say more than `exe`. */
-bool caller_is_shell(pid_t thread)
-{
-    static const char *const shells[] = {"sh",    "ash",  "bash", "dash", "ksh",
-                                         "ksh93", "mksh", "zsh",  "fish", "tcsh"};
-    char path[PATH_MAX], comm[STATUS_SIZE_MAX];
-    char *slash = read_link(thread, "exe", path) ? strrchr(path, '/') : NULL;
-    if (!slash)
-        return false;
-    char *name = slash + 1;
-    if (strncmp(name, "busybox", strlen("busybox")) == 0) {
-        read_text(thread, "comm", comm);
-        name = comm;
-    }
-    name[strcspn(name, " \n")] = '\0'; /* " (deleted)" follows after an upgrade */
-    for (size_t i = 0; i < ARRAY_COUNT(shells); i++)
-        if (strcmp(name, shells[i]) == 0)
-            return true;
-    return false;
-}
-
 bool caller_only_lists(pid_t thread)
 {
     static const char *const programs[] = {"df\n", "du\n", "ls\n"};

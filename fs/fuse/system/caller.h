@@ -77,8 +77,6 @@ uint64_t caller_syscall_id(pid_t thread);
 /* @thread is systemd's process 1 or one of its generators: they run in the cgroup /init.scope. */
 bool caller_is_init(pid_t thread);
 
-/* @thread is known to run a shell. */
-bool caller_is_shell(pid_t thread);
 /* @thread is known to run df, du or ls, which continue after an error for one file. */
 bool caller_only_lists(pid_t thread);
 

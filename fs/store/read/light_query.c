@@ -52,6 +52,23 @@ static int get_inode_with_data(struct store_reader *r, uint64_t ino, struct inod
     return inode_is_file(inode) || S_ISLNK(inode->attr.mode) ? 0 : -EINVAL;
 }
 
+bool store_begins_with(struct store_reader *r, uint64_t ino, const void *prefix, size_t size)
+{
+    struct inode inode;
+    struct stored stored;
+    uint8_t chunk[CHUNK_SIZE];
+    if (get_inode_with_data(r, ino, &inode) < 0 || inode.attr.size < size)
+        return false;
+    struct chunk_cache *cache = base_of(r)->cache;
+    if (!cache && inode.attr.size > FORMAT_PAGE_SIZE)
+        prefetch_chunks(r->s, r->txn, inode.data, 0, 0);
+    if (chunk_find(r->s, r->txn, inode.data, 0, &stored) < 0 || stored.live < size)
+        return false;
+    if (cache && stored.name.slot < NO_SLOT && !chunk_cache_has(cache, stored.name))
+        return false; /* the read that follows counts the miss */
+    return chunk_load(r->s, r->txn, &stored, chunk) == 0 && memcmp(chunk, prefix, size) == 0;
+}
+
 /* ---- on a light member ---- */
 
 /* Chunks must be added in ascending order. */

@@ -35,6 +35,11 @@ struct cached_read {
 int store_read_cached(struct store_reader *r, uint64_t ino, uint64_t offset, size_t size,
                       struct cached_read *out);
 
+/* Whether the file @ino begins with the @size bytes at @prefix, on any kind of member. False if the
+ * first chunk is corrupt or not cached. It starts no read-ahead. */
+[[nodiscard]] bool store_begins_with(struct store_reader *r, uint64_t ino, const void *prefix,
+                                     size_t size);
+
 /* On a full member: reads and verifies the chunks of @span. @reply must have room for them. Returns
  * 0, -EAGAIN if @r is older than the span's slot or a chunk awaits its repair, -ESTALE if the file
  * or snapshot is gone, -EBADMSG, or -errno. */

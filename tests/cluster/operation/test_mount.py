@@ -113,10 +113,10 @@ def a_read_only_mount_reads_and_refuses_changes(c):
 @test()
 def a_remount_accepts_the_options_that_the_mount_has(c):
     """mount(8) repeats those of /etc/fstab."""
-    options = "buffered,timeo=30,fallback=5"
+    options = "buffered,timeo=30,fallback=5,cache=pages"
     c.mount_with(1, options)
     for flag in "ro", "rw":
-        run(MOUNT, c.state(1), c.mnt(1), "-o", "%s,cache=pages,remount,%s" % (options, flag))
+        run(MOUNT, c.state(1), c.mnt(1), "-o", "%s,remount,%s" % (options, flag))
         check(flag in line_of(c.mnt(1))[0].split(","), "%s" % (line_of(c.mnt(1)),))
     run(MOUNT, c.state(1), c.mnt(1), "-o", "remount,timeo=31", expect=32)
     run(MOUNT, c.state(2), c.mnt(2), "-o", "remount,buffered", expect=32)

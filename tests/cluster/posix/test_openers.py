@@ -1,11 +1,105 @@
-"""The mode of a descriptor depends on the program that opens it, and on the kernel (fs/fuse/descriptor.c)."""
-import errno, os, select, sys
+"""The mode of a descriptor depends on the mount, the file, its opener and the kernel (fs/fuse/descriptor.c)."""
+import ctypes, errno, mmap, os, select, shutil
 
+import light_member, outages, releases
 from files import PAGE, errno_of, read, write
-from harness import PAXFS, check, run, test
+from harness import BIN, MOUNT, PAXFS, check, run, test, wait_until
 from kernels import require_cache_none, system
-from page_cache import cached_pages
+from light_member import LIGHT
+from page_cache import cached_pages, is_cached
 from ring import Ring
+
+CLONE_NEWNS = 0x20000
+FILES = "once", "log", "rewritten", "library"
+
+
+def create_files(top):
+    run("sh", "-ec", "for f in once log rewritten; do echo first >$f; done; echo more >>log; echo new >rewritten", cwd=top)
+    shutil.copyfile("/bin/true", os.path.join(top, "library")) # not executable, as Debian's libraries
+
+
+def check_cached(top, *wanted):
+    cached = {name for name in FILES if is_cached(os.path.join(top, name))}
+    check(cached == set(wanted), "%s caches %s instead of %s" % (top, sorted(cached), sorted(wanted)))
+
+
+@test()
+def only_elf_files_and_snapshots_are_cached_unless_the_mount_has_an_option(c):
+    require_cache_none()
+    outages.need_takeover()
+    c.mount_with(2, "cache=pages")
+    c.mount_with(3, "cache=none")
+    create_files(c.mnt(1))
+    create_files(c.claim(1, "claimed"))
+    check_cached(c.mnt(1, "claimed"), "library")
+    outages.paxfs(c, 1, "snapshot", "create", "s")
+    for _ in range(2):
+        for k, wanted in (1, ["library"]), (2, FILES), (3, []):
+            check_cached(c.mnt(k), *wanted)
+            check_cached(c.mnt(k, ".paxfs/snapshots/s"), *FILES)
+            outages.crash_daemon(c, k)
+
+
+@test(nodes=1)
+def mapping_a_library_keeps_the_pages_of_other_processes(c):
+    require_cache_none()
+    create_files(c.mnt(1))
+    with open(c.mnt(1, "library"), "rb") as f:
+        f.read()
+        pages = cached_pages(f.fileno())
+        with open(f.name, "rb") as other, mmap.mmap(other.fileno(), 0, mmap.MAP_PRIVATE):
+            check(cached_pages(f.fileno()) == pages > 0, "the mapping has dropped the pages")
+
+
+@test(up=False)
+def a_light_member_opens_a_library_without_a_source_and_caches_it_after_its_first_read(c):
+    require_cache_none()
+    light_member.up(c)
+    create_files(c.mnt(1))
+    c.check_equal()
+    with light_member.counting(c, misses=0, fetched_bytes=0):
+        fd = os.open(c.mnt(LIGHT, "library"), os.O_RDONLY)
+    check(os.read(fd, 4) == b"\x7fELF", "the library has other contents")
+    check_cached(c.mnt(LIGHT), "library")
+
+
+@test(nodes=1)
+def a_remount_keeps_the_cache_mode(c):
+    require_cache_none()
+    create_files(c.mnt(1))
+    remount = MOUNT, c.state(1), c.mnt(1), "-o"
+    check("cache=" in run(*remount, "remount,cache=pages", expect=32).output, "the option is not named")
+    c.mount_with(1, "cache=pages")
+    for options in "remount,noexec", "remount,cache=pages":
+        run(*remount, options)
+    run("umount", c.mnt(1))
+    run(PAXFS, "mount", c.state(1), c.mnt(1), "--keep-options")
+    check_cached(c.mnt(1), *FILES)
+
+
+@test(up=False, limit=300)
+def a_mount_of_the_last_release_caches_pages_only_if_fstab_names_that_option(c):
+    """That release records the option nowhere, and does not pass it to the daemon."""
+    outages.need_takeover()
+    previous, fstab = releases.released_programs(c), c.dir + ".fstab"
+    old = os.path.dirname(previous.paxfs)
+    write(fstab, ("%s %s paxfs noauto,cache=pages 0 0\n" % (c.state(2), c.mnt(2))).encode())
+    check(ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "cannot create a mount namespace")
+    run("mount", "--make-rprivate", "/")
+    run("mount", "--bind", fstab, "/etc/fstab")
+    previous.up()
+    create_files(c.mnt(1))
+    expected = (1, ["library"]), (2, FILES)
+    for k, wanted in expected:
+        releases.Installation(c, k, old).restart(BIN)
+        check_cached(c.mnt(k), *wanted)
+    run(MOUNT, c.state(2), c.mnt(2), "-o", "remount,cache=pages")
+    for k, wanted in expected:
+        for helper in [os.path.join(old, "mount.paxfs")], [PAXFS, "mount", "--keep-options"]:
+            run("umount", c.mnt(k))
+            wait_until(lambda: c.status(k)["mount"] is None, 10, "n%d has no mount" % k)
+            run(*helper, c.state(k), c.mnt(k))
+            check_cached(c.mnt(k), *wanted)
 
 
 def ring_between_epoll_and_a_pipe():
@@ -108,26 +202,3 @@ def a_kernel_without_the_io_uring_fault_gets_no_workaround(c):
     c.up()
     Ring()
     check(is_direct(c.mnt(1, "file")), "a process with an io_uring instance gets a cached descriptor")
-
-
-def redirect(c, shell, path, statement):
-    """Runs a Python @statement from a script of @shell, with the input @path. Returns its output."""
-    script = os.path.join(c.dir, "script")
-    write(script, b'#!%s\n"$1" -Bc "$2" <"$3"\n' % shell.encode(), os.O_TRUNC, 0o755)
-    return run(script, sys.executable, "import os, page_cache, ring; " + statement, path,
-               env=dict(os.environ, PYTHONPATH=":".join(sys.path))).output
-
-
-@test(nodes=1)
-def a_shell_opens_a_log_as_cached_but_not_a_rewritten_file(c):
-    require_cache_none()
-    Ring()
-    count_pages = "os.read(0, 1); print(page_cache.cached_pages(0))"
-    for shell in "/bin/sh", "/bin/bash":
-        log = c.mnt(1, os.path.basename(shell))
-        write(log, b"0123456789", os.O_APPEND)
-        check(redirect(c, shell, log, count_pages) == "1\n", "each read of %s is a request" % shell)
-        output = redirect(c, shell, log, "r = ring.Ring(); print(r.read(0, 4) + r.read(0, 4))")
-        check(output == "b'01234567'\n", "io_uring reads " + output)
-        write(log, b"new", os.O_APPEND | os.O_TRUNC)
-        check(redirect(c, shell, log, count_pages) == "0\n", "%s caches a rewritten file" % shell)

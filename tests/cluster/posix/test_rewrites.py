@@ -1,11 +1,11 @@
 """Reads of a file that a program rewrites in place, as `echo LINE >file` does."""
 import collections, concurrent.futures, mmap, os, subprocess
 
-import light_member, outages
+import light_member
 from files import read
-from harness import PAXFS, check, note, now, run, skip, test, wait_until
+from harness import check, note, now, run, skip, test, wait_until
 from kernels import kernel
-from page_cache import is_cached, write
+from page_cache import write
 
 LINES = [b"short\n", b"a much longer line than that\n", b"a middle one\n"]
 WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'
@@ -14,46 +14,6 @@ WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'
 def need_direct_mappings():
     if kernel() < (6, 6):
         skip("before Linux 6.6, read-only descriptors always use the page cache")
-
-
-@test()
-def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
-    need_direct_mappings()
-    outages.need_takeover()
-    ways = {"once": ":", "empty": "printf more 1<>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
-            "redirected": "echo new >redirected", "copied": "cp once copied", "trimmed": "truncate -s 2 trimmed",
-            "log": "echo more >>log"}
-    for top in c.mnt(1), c.claim(1, "claimed"):
-        run("sh", "-ec", ": >empty; for f in %s; do echo first >$f; done; %s" % (" ".join(ways), "; ".join(ways.values())),
-            cwd=top)
-
-    def check_all():
-        for k in 1, 2:
-            for top in c.mnt(k), c.mnt(k, "claimed"):
-                direct = {name for name in ways if not is_cached(os.path.join(top, name))}
-                check(direct == {"redirected", "copied", "trimmed", "log"}, "not cached in %s: %s" % (top, direct))
-    check_all()
-    run(PAXFS, "restart", "--state", c.state(1))
-    outages.crash_daemon(c, 2)
-    check_all()
-
-
-@test(up=False)
-def stored_marks_reach_a_rebooted_host_and_a_new_light_member(c):
-    need_direct_mappings()
-    c.up()
-    for top in c.mnt(1), c.claim(1, "claimed"):
-        run("sh", "-ec", "for f in once log status; do echo first >$f; done; echo more >>log; echo new >status", cwd=top)
-    run(PAXFS, "snapshot", "create", "marked", "--state", c.state(1))
-    os.chmod(c.mnt(2, "claimed", "log"), 0o600)
-    c.stop(2)
-    run(PAXFS, "fsck", c.state(2))
-    c.start(2)
-    light_member.add(c)
-    for k in 2, light_member.LIGHT:
-        for top in c.mnt(k), c.mnt(k, "claimed"):
-            direct = {name for name in ("once", "log", "status") if not is_cached(os.path.join(top, name))}
-            check(direct == {"log", "status"}, "not cached in %s: %s" % (top, direct))
 
 
 @test(nodes=1)
@@ -84,8 +44,7 @@ def a_read_beside_rewrites_returns_nothing_or_a_whole_line_on_every_kind_of_memb
     need_direct_mappings()
     light_member.add(c)
     hosts = 1, 2, light_member.LIGHT
-    for line in LINES:
-        write(c.mnt(1, "status"), line)
+    write(c.mnt(1, "status"), LINES[0])
     for k in hosts:
         read(c.mnt(k, "status"))
     writer = subprocess.Popen(["sh", "-c", WRITER, c.mnt(1, "status"), *LINES])

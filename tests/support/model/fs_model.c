@@ -14,8 +14,8 @@
 
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/mark.h"
 #include "migrate/old_levels.h"
+#include "migrate/old_marks.h"
 
 struct model_node *model_find(const struct model *m, uint64_t ino)
 {
@@ -264,9 +264,9 @@ static void put_bytes(struct model_node *n, uint64_t from, uint64_t to, const ui
 static void mark(const struct model *m, struct model_node *n, bool is_truncation)
 {
     uint32_t hour = (uint32_t)(m->now / (3600 * NS_PER_S));
-    uint32_t last = hour + (is_truncation ? MARK_SHRUNK_HOURS : MARK_LOG_HOURS);
+    uint32_t last = hour + (is_truncation ? OLD_SHRUNK_HOURS : OLD_LOG_HOURS);
     bool keeps = !is_truncation && n->attr.mark % 2 && n->attr.mark / 2 >= last;
-    if (m->level >= LEVEL_MARKS && !keeps)
+    if (m->level >= LEVEL_MARKS && m->level < LEVEL_SETTLING && !keeps)
         n->attr.mark = 2 * last + is_truncation;
 }
 

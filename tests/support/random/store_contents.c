@@ -163,6 +163,8 @@ void store_contents_count(uint64_t cuts[CONTENT_COUNT], unsigned contents)
 void store_contents_expect(const uint64_t cuts[CONTENT_COUNT], uint64_t minimum)
 {
     for (unsigned i = 0; i < CONTENT_COUNT; i++) {
+        if (i == CONTENT_MARKS && level_known() >= LEVEL_SETTLING)
+            continue; /* only the few slots before the rise store marks */
         char name[64];
         snprintf(name, sizeof name, "cuts_with_%s", kinds[i].name);
         expect_reached(name, cuts[i], minimum);

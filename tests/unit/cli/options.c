@@ -87,6 +87,21 @@ Test(options, timeo_is_seconds_with_decimals)
     }
 }
 
+Test(options, cache_pages_is_printed_only_if_it_is_the_last_cache_mode)
+{
+    struct mount_options o = {};
+    char error[256], text[128];
+    options_print(&o, text, sizeof text);
+    cr_expect_null(strstr(text, "cache="));
+    cr_assert_eq(options_parse("cache=none,cache=pages", false, &o, error, sizeof error), 0);
+    options_print(&o, text, sizeof text);
+    cr_expect_str_eq(text, "timeo=0.000000000,cache=pages");
+    cr_expect_eq(options_check_kernel(&o, "6.1.0", error, sizeof error), 0);
+    cr_assert_eq(options_parse("cache=none", false, &o, error, sizeof error), 0);
+    options_print(&o, text, sizeof text);
+    cr_expect_str_eq(text, "timeo=0.000000000,cache=none");
+}
+
 Test(options, cache_none_is_printed_and_needs_linux_6_6)
 {
     struct mount_options o = {0};

@@ -16,9 +16,8 @@ static bool should_be_direct(unsigned facts)
     if (facts & FILE_IN_STALE_VIEW)
         return !loses_offset;
     bool is_forced = facts & OPEN_APPENDS || has_all(facts, OPTION_CACHE_NONE | KERNEL_MAPS_DIRECT);
-    bool may_be_shipped = facts & FILE_IS_LOG && !(facts & OPENER_IS_SHELL);
-    bool is_useful = may_be_shipped ||
-                     facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK | FILE_HAS_LOST_PAGES);
+    bool is_useful = facts & (OPEN_WRITES | FILE_HAS_LOST_PAGES) ||
+                     !(facts & (OPTION_CACHE_PAGES | FILE_IS_ELF));
     bool breaks_mmap = facts & OPEN_READS && !(facts & KERNEL_MAPS_DIRECT);
     bool breaks_uring = loses_offset || has_all(facts, OPENER_USES_URING | OPEN_O_DIRECT);
     return is_forced || (is_useful && !breaks_mmap && !breaks_uring);
@@ -39,12 +38,12 @@ Test(descriptor, every_combination_of_facts_has_its_documented_mode)
             cr_assert_fail("facts %#x: mode %d", facts, descriptor_decide(facts));
 }
 
-/* The facts about the opener can therefore be examined one by one, and most opens need none. */
-Test(descriptor, the_opener_never_matters_for_a_descriptor_that_is_cached_anyway)
+/* These facts can therefore be examined one by one. */
+Test(descriptor, the_opener_and_the_contents_never_matter_for_a_descriptor_that_is_cached_anyway)
 {
     for (unsigned facts = 0; facts <= DESCRIPTOR_ALL_FACTS; facts++) {
         bool matters = descriptor_depends_on(facts, OPENER_USES_URING) ||
-                       descriptor_depends_on(facts, OPENER_IS_SHELL);
+                       descriptor_depends_on(facts, FILE_IS_ELF);
         if (matters && descriptor_decide(facts) == DESCRIPTOR_CACHED)
             cr_assert_fail("facts %#x", facts);
     }
