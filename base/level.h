@@ -38,7 +38,8 @@ enum {
      * members and of the join tokens, and no secret (docs/internals/keys.md). */
     LEVEL_HOST_KEYS = LEVEL_BEGUN,
     /* Hosts tell each other which files they change and use, and a change returns only after the
-     * others have corrected their kernels' copies (docs/internals/settling.md). Inodes get no marks.
+     * others have corrected their kernels' copies (docs/internals/settling.md). Inodes get no
+     * marks.
      */
     LEVEL_SETTLING = LEVEL_BEGUN,
     /* The writeback of a mapping names the bytes that it changes, and leaves the others. */

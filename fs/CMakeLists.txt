@@ -1,6 +1,7 @@
 paxfs_module(fs LINKS base migrate consensus)
 add_subdirectory(store)
 add_subdirectory(writebehind)
+add_subdirectory(exchange)
 add_subdirectory(apply)
 add_subdirectory(fuse)
 add_subdirectory(mirror)

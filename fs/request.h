@@ -118,8 +118,6 @@ struct request {
     /* A change is about to end before its slot: the kernel is to forget what it touches. Any
      * thread, under a lock: hand nothing to the node. */
     void (*precede)(struct request *r, const struct touched *touched);
-    /* Optional. A reader thread calls it directly before it opens the snapshot for `run`. */
-    void (*before_read)(struct request *r);
     /* A read's turn: the store is new enough: @reader is open. Reader thread; or with @error set
      * and @reader NULL: the loop at shutdown, or who cancels. */
     void (*run)(struct request *r, int error, struct store_reader *reader);

@@ -35,7 +35,8 @@ enum wait_reason {
     WAIT_SPACE,    /* until deleted files have freed space */
 
     /* The frontend; the node does not have the request. */
-    WAIT_PAGES,       /* until the kernel has dropped cached pages (fs/fuse/frontend_pages.h) */
+    WAIT_PAGES,       /* until the kernel's copy of the file is corrected (fs/fuse/settle.h) */
+    WAIT_HOSTS,       /* for other hosts that may use the file (fs/exchange/exchange.h) */
     WAIT_FENCE,       /* for the end of a fence (fs/fuse/locks/fencing.h) */
     WAIT_ABANDONED,   /* an unlock, for the end of the changes whose callers have gone */
     WAIT_LOCK_WRITER, /* behind an exclusive request (fs/fuse/locks/lock_yield.h) */

@@ -12,10 +12,11 @@ add_subdirectory(space)
 add_subdirectory(locks)
 add_subdirectory(quota)
 add_subdirectory(inotify)
+add_subdirectory(settling)
 add_subdirectory(report)
 paxfs_module(node MAINS main.c
   LINKS base holding consensus rpc fs store fs_writebehind fuse wal state engine host writebehind members
-        watch transfer tree_snapshots node_backup integrity space locks quota report inotify light)
+        watch transfer tree_snapshots node_backup integrity space locks quota report inotify light settling)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)
 set_target_properties(paxfsd PROPERTIES PAXFS_LTO ON)

@@ -20,6 +20,7 @@
 #include "base/log_sink.h"
 #include "base/privileges.h"
 #include "fs/fuse/inotify/replayer.h"
+#include "fs/fuse/system/gauge.h"
 #include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/fault.h"
 #include "mount-helper/holder/displaced.h"
@@ -281,6 +282,7 @@ static int serve(struct node *n, const struct options *o)
     if (h->driver)
         driver_free(h->driver);
     light_free(&n->light);
+    exchange_free(n->settling.exchange);
     writebehind_free(h->writebehind);
     clients_deinit(&h->clients);
     if (!atomic_load(&h->failure)) /* on a broken disk a checkpoint may never end */
@@ -311,6 +313,8 @@ int main(int argc, char **argv)
     struct held held;
     if (argc == 3 && strcmp(argv[0], REPLAYER_NAME) == 0)
         return replayer_main(argv[1], argv[2]);
+    if (argc == 2 && strcmp(argv[0], GAUGE_NAME) == 0)
+        return gauge_main(argv[1]);
     /* First: its descriptors have their numbers. */
     if (holding_begin(sizeof(struct takeover_state), &held))
         node.host.takeover = held.memory;

@@ -124,7 +124,6 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .kept = h->takeover ? &h->takeover->kept : NULL,
         .held = h->takeover ? h->takeover->held : NULL,
         .more_held = h->takeover ? h->takeover->more_held : NULL,
-        .truncations = h->takeover ? &h->takeover->truncations : NULL,
         .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
         .open_files = h->takeover ? &h->takeover->open_files : NULL,
         .current_pages = h->takeover ? h->takeover->current_pages : NULL,
@@ -135,6 +134,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .is_relaxed = m->is_relaxed,
         .is_parallel = m->is_parallel,
         .streams = writebehind_streams(h->writebehind),
+        .exchange = n->settling.exchange,
         .resumes = !m->request,
         .has_new_node_id = h->takeover && h->takeover->node_id != h->config.node_id,
         .vacated_ns = h->started_ns,
@@ -142,6 +142,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .backend = threads_backend(n)};
     struct frontend *f;
     root_owner_tick(&n->root_owner);
+    settling_on_mount(&n->settling);
     if (m->request)
         writebehind_on_mount(h->writebehind);
     h->mount.awaits_first_quorum = m->request || h->takeover->awaits_first_quorum;

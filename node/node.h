@@ -42,6 +42,7 @@
 #include "node/report/reports.h"
 #include "node/report/sources.h"
 #include "node/restart.h"
+#include "node/settling/settling.h"
 #include "node/report/trace/trace.h"
 #include "node/snapshots/job_service.h"
 #include "node/snapshots/tree_snapshot_requests.h"
@@ -139,6 +140,7 @@ struct node {
     struct pending_space pending_space;
     struct orphan_review orphan_review;
 
+    struct settling settling;
     struct light light;
     struct chunk_server chunk_server;
 

@@ -372,6 +372,8 @@ static int open_threads(struct node *n, char *error, size_t error_size)
     int rc = reads_init(&h->reads, h->store, h->pending, host_wake, h);
     h->reads.distant_reads = setting_load_word(h->state_dir, SETTING_DISTANT_READS);
     if (rc == 0)
+        rc = settling_init(&n->settling, h);
+    if (rc == 0)
         rc = open_ahead(n);
     if (rc == 0)
         rc = store_thread_start(h->store, h->config.node_id, &bounds, &store_thread,

@@ -55,6 +55,7 @@ static void finish(struct node *n)
     if (h->driver)
         driver_flush(h->driver); /* the log gets all records that a last checkpoint waits for */
     wal_thread_commit(h->wal_thread); /* also the votes whose sync is delayed */
+    settling_stop(&n->settling);
     light_stop(&n->light);
     chunk_server_stop(&n->chunk_server);
     reads_stop(&h->reads, -EIO);

@@ -60,6 +60,7 @@ static bool send_submits(void *node)
 {
     struct host *h = &((struct node *)node)->host;
     drain_submits(h);
+    settling_drain(&((struct node *)node)->settling);
     return end_burst(h);
 }
 
@@ -497,8 +498,6 @@ void threads_recall(struct node *n)
     if (!reads_must_recall(&h->reads) || !h->mount.frontend)
         return;
     frontend_recall(h->mount.frontend);
-    if (reads_is_recall_late(&h->reads))
-        frontend_on_late_recall(h->mount.frontend);
 }
 
 void threads_on_stopped(void *context)
@@ -673,6 +672,7 @@ void threads_drain(struct node *n)
         return;
     }
     pseudo_drain(&n->pseudo);
+    settling_drain(&n->settling);
     host_note_quorum(&n->host);
     catch_up_drain(&n->catch_ups);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);

@@ -12,6 +12,7 @@
 #include "consensus/state/membership.h"
 #include "consensus/message.h"
 #include "base/limits.h"
+#include "fs/file_report.h"
 #include "rpc/frame.h"
 #include "rpc/tls/keyring.h"
 #include "rpc/proof/proofs.h"
@@ -49,7 +50,13 @@ enum peer_kind {
     PEER_CHUNK,     /* one chunk of the reply, or a refusal */
     PEER_STUBS_GET, /* as PEER_SNAPSHOT_GET, for a light member; uses `snapshot_get` */
     PEER_HOST_KEYS, /* the sender's public keys and those that it trusts, twice a second */
+    PEER_FILES,     /* the files that the sender changes and uses; it is relayed like PEER_PAXOS */
 };
+
+static inline bool peer_kind_is_relayed(enum peer_kind kind)
+{
+    return kind == PEER_PAXOS || kind == PEER_FILES;
+}
 
 #define VERSION_TEXT_MAX   31
 #define HOST_NAME_TEXT_MAX 64
@@ -389,6 +396,7 @@ struct peer_message {
         struct peer_diff_get diff_get;
         struct keyring keys;
         struct peer_host_keys host_keys;
+        struct file_report files;
         struct peer_record_get record_get;
         struct peer_record record;
         struct peer_examine examine;
@@ -418,7 +426,7 @@ void decoder_set_submitted(struct decoder *d, const struct submitted *own);
  * references to commands (take your own to keep one). 0; -EBADMSG; -ENOMEM. */
 int codec_decode(struct decoder *d, struct frame *frame, struct peer_message *m);
 /* Replace @m, a PEER_RELAY decoded with @d, by the message in it, which points to a frame of its
- * own. 0; -EBADMSG, also when it is no PEER_PAXOS: a relay is not relayed on; -ENOMEM. */
+ * own. 0; -EBADMSG, also when its kind is not relayed, as a relay is not; -ENOMEM. */
 int codec_unwrap(struct decoder *d, struct peer_message *m);
 void decoder_clear(struct decoder *d);
 

@@ -419,7 +419,7 @@ int codec_unwrap(struct decoder *d, struct peer_message *m)
     memcpy(inner->bytes, m->relay.bytes, m->relay.size);
     int rc = codec_decode(d, inner, m);
     frame_unref(inner); /* its commands keep it */
-    if (rc == 0 && m->kind != PEER_PAXOS) {
+    if (rc == 0 && !peer_kind_is_relayed(m->kind)) {
         decoder_clear(d);
         rc = -EBADMSG;
     }

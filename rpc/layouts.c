@@ -67,6 +67,15 @@ static const struct field position[] = {
     {U64, offsetof(struct peer_position, time_ns)},
     {U64, offsetof(struct peer_position, base)},
 };
+static const struct field changed_file[] = {
+    {NONZERO, offsetof(struct changed_file, ino)},
+    {U64, offsetof(struct changed_file, slot)},
+};
+static const struct field used_file[] = {
+    {NONZERO, offsetof(struct used_file, ino)},
+    {U64, offsetof(struct used_file, settled)},
+    {U32, offsetof(struct used_file, flags)},
+};
 static const struct field trace_vote[] = {
     {NONZERO, offsetof(struct trace_vote, node)},
     {U64, offsetof(struct trace_vote, at_ns)},
@@ -326,6 +335,20 @@ static const struct field diff_get[] = {
 
 static const struct field keys[] = {
     {ARRAY, AT(keys.keys), KEYS_MAX, AT(keys.count), ENTRIES(struct cluster_key, key)},
+};
+
+static const struct field files[] = {
+    {NONZERO, AT(files.life)},
+    {NONZERO, AT(files.serial)},
+    {U64, AT(files.echo_life)},
+    {U64, AT(files.echo)},
+    {BOOL, AT(files.wants_reply)},
+    {BOOL, AT(files.is_complete)},
+    {BOOL, AT(files.is_excused)},
+    {LIST, AT(files.changed), REPORT_CHANGED_MAX, AT(files.changed_count),
+     ENTRIES(struct changed_file, changed_file)},
+    {LIST, AT(files.used), REPORT_USED_MAX, AT(files.used_count),
+     ENTRIES(struct used_file, used_file)},
 };
 
 static const struct field host_keys[] = {
@@ -623,6 +646,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
     [OWN + PEER_STUBS_GET] = {"stubs_get", FIELDS(snapshot_get)},
     [OWN + PEER_HOST_KEYS] = {"host_keys", FIELDS(host_keys)},
+    [OWN + PEER_FILES] = {"files", FIELDS(files)},
 };
 
 const struct layout *layout_of(const struct peer_message *m)

@@ -138,6 +138,21 @@ bool transport_is_heard_by_others(const struct transport *t, uint32_t member, ui
     return false;
 }
 
+uint32_t transport_mutual(const struct transport *t, uint64_t now_ns, uint32_t *heard_by_others)
+{
+    struct relay_link links[MEMBERS_MAX];
+    uint32_t mutual = 0;
+    describe_links(t, links);
+    *heard_by_others = 0;
+    for (uint32_t heard = relay_hears(links, MEMBERS_MAX, now_ns); heard; heard &= heard - 1) {
+        uint32_t member = (uint32_t)__builtin_ctz(heard);
+        *heard_by_others |= links[member].hears & ~(UINT32_C(1) << member);
+        if (t->self != NOBODY && (links[member].hears >> t->self & 1))
+            mutual |= UINT32_C(1) << member;
+    }
+    return mutual;
+}
+
 void relaying_on_connected(struct transport *t, uint32_t index, uint64_t now)
 {
     struct relay_link links[MEMBERS_MAX];

@@ -216,6 +216,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_DIFF_GET:
     case PEER_KEYS:
     case PEER_HOST_KEYS:
+    case PEER_FILES:
     case PEER_RECORD_GET:
     case PEER_RECORD:
     case PEER_CHUNK_GET:
@@ -446,7 +447,7 @@ static void send_to(struct transport *t, uint32_t to, uint32_t later, const stru
     struct outgoing *o = NULL;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct peer *p = &t->peers[i];
-        bool is_relayed = p->relay >= 0 && m->kind == PEER_PAXOS;
+        bool is_relayed = p->relay >= 0 && peer_kind_is_relayed(m->kind);
         if (!(to & UINT32_C(1) << i) || (!p->live && !is_relayed))
             continue;
         if (!o)

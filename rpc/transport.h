@@ -174,6 +174,9 @@ const struct transit *transport_direct_arrivals(struct transport *t, uint64_t no
 uint64_t transport_stall_ns(const struct transport *t, uint32_t member);
 /* Returns true if another member reports that it hears @member. This can precede a relay. */
 bool transport_is_heard_by_others(const struct transport *t, uint32_t member, uint64_t now_ns);
+/* Returns the mask of the members that this host hears, and that hear it. Sets @heard_by_others to
+ * the mask of those for which the previous function is true. */
+uint32_t transport_mutual(const struct transport *t, uint64_t now_ns, uint32_t *heard_by_others);
 
 /* These refusals have no flag in PEER_REFUSE, so their beginnings are part of the wire format. */
 #define HELLO_LOST_LOG   "this host lost its log and is waiting to rejoin under a new node ID"

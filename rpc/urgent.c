@@ -60,6 +60,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_STUBS_GET:
     case PEER_KEYS:
     case PEER_HOST_KEYS:
+    case PEER_FILES:
     case PEER_RECORD_GET:
     case PEER_CHUNK_GET:
     case PEER_EXAMINE:

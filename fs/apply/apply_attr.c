@@ -68,7 +68,7 @@ int apply_setattr(struct apply *a)
         inode.attr.uid = a->c->set_uid;
     if (set & FS_SET_GID)
         inode.attr.gid = a->c->set_gid;
-    if (((inode.attr.mode ^ before.mode) & 0777) || inode.attr.uid != before.uid ||
+    if (((inode.attr.mode ^ before.mode) & ALLPERMS) || inode.attr.uid != before.uid ||
         inode.attr.gid != before.gid)
         apply_emit(a, (struct fs_change){.kind = FS_RIGHTS_SET, .ino = before.ino});
     if (set_times(a, &inode.attr))

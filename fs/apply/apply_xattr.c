@@ -31,11 +31,14 @@ static bool loses_sgid(const struct apply *a, const struct inode *inode)
 
 int apply_drop_privileges(struct apply *a, struct inode *inode, bool kill_priv)
 {
+    uint32_t mode = inode->attr.mode;
     if (kill_priv) {
         inode->attr.mode &= ~(uint32_t)S_ISUID;
         if (loses_sgid(a, inode))
             inode->attr.mode &= ~(uint32_t)S_ISGID;
     }
+    if (inode->attr.mode != mode)
+        apply_emit(a, (struct fs_change){.kind = FS_RIGHTS_SET, .ino = inode->attr.ino});
     if (inode->xattr_count == 0)
         return 0;
     int rc = xattr_remove(a->s, inode, capability, sizeof capability - 1);

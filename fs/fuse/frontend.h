@@ -11,6 +11,7 @@
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/system/service.h"
+#include "fs/file_report.h"
 #include "fs/lock_policy.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/fuse/tables/operations.h"
@@ -125,12 +126,12 @@ struct frontend_config {
         *kept; /* what the next daemon is to know of the mount; NULL: there will be none */
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
     struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
-    struct pages_truncations *truncations; /* NULL without `kept` */
     struct sqlite_memory *sqlite;          /* NULL without `kept` */
     struct open_files_memory *open_files;  /* NULL without `kept` */
     struct current_pages *current_pages;   /* one for each held outcome; NULL without `kept` */
     struct lost_pages_memory *lost_pages;  /* NULL without `kept` */
     struct streams *streams;               /* the node's */
+    struct exchange *exchange;             /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
     bool is_relaxed;                       /* the mount option */
     bool is_direct;         /* the mount option cache=none */
@@ -163,22 +164,26 @@ void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *t
 void frontend_on_ending(struct frontend *f);
 /* From the loop: leave to lend ends, perhaps before its time. The kernel asks for all again. */
 void frontend_recall(struct frontend *f);
-/* From the loop, after a recall that followed the end of the lease. It has voided the replies to
- * calls that may have begun after another host's truncation. */
-void frontend_on_late_recall(struct frontend *f);
 /* From the loop: once another host's @change is applied, the kernel may have to be notified, or a
  * lock request may continue. */
 bool frontend_is_affected(struct frontend *f, const struct fs_command *change);
+/* From the loop, for fs/exchange/exchange.h. */
+struct used_file frontend_describe_file(struct frontend *f, uint64_t ino);
+size_t frontend_list_open(struct frontend *f, uint64_t *inos, size_t room);
+/* The last slot of frontend_on_applied(). */
+uint64_t frontend_announced(const struct frontend *f);
+/* Has the kernel drop the pages of @ino if it is open, or of all open files. Neither waits. */
+void frontend_drop_pages(struct frontend *f, uint64_t ino);
+void frontend_drop_all_pages(struct frontend *f);
 /* Programs have recently read below .paxfs/stale. */
 bool frontend_has_stale_readers(const struct frontend *f);
 /* From the store thread: all is told of every slot up to @slot. */
 void frontend_on_applied(struct frontend *f, uint64_t slot);
 
-/* From the store thread, before it commits another host's change to a file's data, or its move of a
- * directory to another parent. */
+/* From the store thread, before it commits another host's change of data or permissions, or its move
+ * of a directory to another parent. */
 void frontend_before_foreign_change(struct frontend *f, const struct fs_change *change);
-/* From the store thread, in slot order, after the commit; a slot's own completion comes first.
- * Some changes also come before their commit (`on_change` in node/engine/store_thread.h). */
+/* From the store thread, in slot order, after the commit; a slot's own completion comes first. */
 void frontend_on_change(struct frontend *f, const struct fs_change *change);
 /* A transferred state is about to replace the store, whose thread is paused. */
 void frontend_before_install(struct frontend *f);

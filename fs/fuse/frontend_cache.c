@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/log.h"
+#include "fs/exchange/exchange.h"
 #include "fs/fuse/access_times.h"
 #include "fs/store/acl.h"
 
@@ -132,18 +133,12 @@ static void send_invalidation(struct frontend *f, uint64_t ino)
     }
 }
 
-static void invalidate_inode(struct frontend *f, uint64_t ino)
-{
-    send_invalidation(f, ino);
-    pages_on_invalidation(f->caches.pages, ino, clock_now_ns());
-}
-
 static void invalidate(struct frontend *f, const struct kcache_invalidation *stale)
 {
     if (stale->has_open_grants)
         await_workers(f);
     for (uint32_t i = 0; i < stale->count; i++)
-        invalidate_inode(f, stale->inos[i]);
+        send_invalidation(f, stale->inos[i]);
 }
 
 static void invalidate_and_free(struct frontend *f, uint64_t *inos, size_t count)
@@ -151,7 +146,7 @@ static void invalidate_and_free(struct frontend *f, uint64_t *inos, size_t count
     if (!inos)
         log_event(LOG_WARN, "event=recall_dropped why=no_memory");
     for (size_t i = 0; i < count; i++)
-        invalidate_inode(f, inos[i]);
+        send_invalidation(f, inos[i]);
     free(inos);
 }
 
@@ -190,7 +185,7 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
 bool frontend_is_affected(struct frontend *f, const struct fs_command *change)
 {
     if (change->op == FS_WRITE)
-        return pages_on_decided_write(f->caches.pages, change->ino);
+        return open_files_is_open(f->open_files, change->ino);
     if (change->op == FS_LOCK || change->op == FS_UNLOCK)
         return inode_refs_holds(f->config.inodes, change->ino);
     const struct touched touched = touched_by(change);
@@ -312,7 +307,8 @@ void frontend_on_applied(struct frontend *f, uint64_t slot)
 {
     bool is_unawaited = f->caches.was_unawaited;
     f->caches.was_unawaited = false;
-    pages_on_announced(f->caches.pages, slot);
+    doubts_on_announced(f->caches.doubts, slot);
+    exchange_on_settled(f->config.exchange);
     if (kcache_on_applied(f->caches.names, slot, is_unawaited))
         queue_notifications(f);
 }

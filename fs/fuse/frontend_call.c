@@ -25,7 +25,6 @@ struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room)
     c->frontend = f;
     c->fuse = fuse;
     c->caller = fuse_req_ctx(fuse)->pid;
-    c->epoch = pages_epoch(f->caches.pages);
     atomic_init(&c->refs, 2);
     frontend_ref(f);
     return c;
@@ -36,7 +35,6 @@ struct call *call_new_read(const struct read_op *op)
     struct call *c = call_new(fuse_req_userdata(op->fuse), op->fuse, op->name_size + 1);
     if (!c)
         return NULL;
-    c->epoch = op->epoch;
     c->u.read = *op;
     c->u.read.name = c->name;
     if (op->name_size > 0)
@@ -171,6 +169,12 @@ void call_unref(struct call *c)
     free(c->request.bytes);
     free(c);
     frontend_unref(f);
+}
+
+void call_leave_open(struct call *c)
+{
+    LOCK_UNTIL_RETURN(&c->frontend->calls);
+    c->awaits_gate = true;
 }
 
 /* ---- lists ---- */

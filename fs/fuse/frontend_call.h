@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "fs/exchange/exchange.h"
 #include "fs/fuse/read_op.h"
 
 typedef void answer_fn(struct call *c, const struct fs_outcome *outcome);
@@ -66,7 +67,6 @@ struct call {
     pid_t caller;                     /* the thread that waits; 0: unknown */
     struct call **list, *prev, *next; /* list: one of the frontend's, or NULL */
     uint64_t since_ns;
-    uint64_t epoch; /* pages_epoch() before its read or change */
     enum fs_op op; /* of its command; 0: it has none */
     _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */
@@ -106,6 +106,12 @@ struct call {
             bool locks_no_page; /* a cached WRITE whose reply can wait for a drop */
             bool met_pages;     /* a direct WRITE that began while pages may have been modified */
             enum change_pages pages;
+            /* fs/fuse/held_changes.h */
+            enum exchange_question question;
+            uint64_t known_slot;    /* the store had it when the call began */
+            uint64_t allocated_end; /* of an fallocate that may raise the size */
+            bool is_forced;         /* the reply is a struct forced_reply */
+            bool may_be_running;    /* a truncation that must first ask the other hosts */
             uint64_t loss;           /* of a refused writeback: the result of refused_pages_add() */
             atomic_bool may_withdraw; /* that is recorded, or the writeback has been applied */
         } change;
@@ -148,6 +154,8 @@ bool call_wait(struct call *c);
  * For the node's callback, whose reference is then the only one that it has to drop. */
 bool call_claim(struct call *c);
 void call_unref(struct call *c);
+/* A pause need not wait for @c, if the kernel can resend it. */
+void call_leave_open(struct call *c);
 /* The node has ended @c: reply with the errno @error or 0, unless @c is answered already. */
 void call_complete(struct call *c, int error);
 /* Reply with the errno @error to a call that the node never got, and free it. */

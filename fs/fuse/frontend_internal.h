@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "fs/doubted_sizes.h"
+#include "fs/fuse/cache/doubts.h"
 #include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/renamed_dirs.h"
@@ -71,11 +72,14 @@ struct worker {
     } locking_threads[7];
 };
 
-/* The threads that drop pages (fs/fuse/frontend_pages.h). */
+/* The threads that drop pages (fs/fuse/dropper.h). */
 struct dropper {
     struct work_pool *pool;
     struct queue resumes;
     _Atomic uint32_t count; /* of drops that are running or queued, and may need a worker */
+    atomic_bool is_current; /* the store has all that a previous daemon has told the kernel */
+    struct queue_item telling; /* for dropper_tell_hosts() */
+    atomic_bool is_telling;
     _Atomic bool is_held_used[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
     /* shared_pages_await_queue(), whose folder depends on this one, and the numbers of its waits. */
     void (*await_queue)(struct frontend *f);
@@ -86,14 +90,14 @@ struct dropper {
 struct caches {
     struct kcache *names;
     struct page_table *pages;
+    struct doubts *doubts;
+    struct gauge *gauge;
     struct dropper dropper;
     struct overlaps overlaps;
     struct lookups *lookups;
     struct renamed_dirs renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
     _Atomic uint32_t installs; /* how often a snapshot replaced the store */
-    _Atomic uint32_t ended_sweeps; /* fs/fuse/cache/pages.h */
-    _Atomic uint64_t void_until_ns; /* replies to earlier requests may be void */
     uint64_t last_tick_ns;     /* loop thread */
     /* Store thread: the caller of this host's last applied change had already received an error;
      * and whether that was true of any change since frontend_on_applied(). */

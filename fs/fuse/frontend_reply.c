@@ -74,6 +74,13 @@ static struct stat attr_to_stat(const struct fs_attr *attr)
     };
 }
 
+static struct stat forced_stat(const struct fs_attr *attr)
+{
+    struct stat st = attr_to_stat(attr);
+    st.st_blksize = FORCED_BLOCK_SIZE;
+    return st;
+}
+
 /* A timeout in the unit that libfuse uses. */
 static double lifetime_seconds(uint64_t ns)
 {
@@ -83,7 +90,7 @@ static double lifetime_seconds(uint64_t ns)
 struct fuse_entry_param attr_to_entry(const struct fs_attr *attr, struct lifetime lifetime)
 {
     return (struct fuse_entry_param){.ino = attr->ino,
-                                     .attr = attr_to_stat(attr),
+                                     .attr = lifetime.is_forced ? forced_stat(attr) : attr_to_stat(attr),
                                      .attr_timeout = lifetime_seconds(lifetime.attributes_ns),
                                      .entry_timeout = lifetime_seconds(lifetime.name_ns)};
 }
@@ -139,6 +146,12 @@ void reply_attr(fuse_req_t fuse, const struct fs_attr *attr, uint64_t lifetime_n
         fuse_reply_attr(fuse, &st, lifetime_seconds(lifetime_ns));
 }
 
+void reply_setattr(fuse_req_t fuse, const struct fs_attr *attr)
+{
+    struct stat st = forced_stat(attr);
+    fuse_reply_attr(fuse, &st, 0);
+}
+
 void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, bool is_alias,
                  struct lifetime lifetime)
 {
@@ -149,6 +162,7 @@ void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
+    doubts_on_entry(f->caches.doubts, attr->ino, attr->slot);
     if (!is_alias)
         entry.ino = inode_refs_node(f->config.inodes, attr->ino);
     else if (S_ISDIR(attr->mode))
@@ -202,7 +216,8 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     file.direct_io = mode != DESCRIPTOR_CACHED;
     if (mode == DESCRIPTOR_PARALLEL)
         requests_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
-    file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
+    file.keep_cache = !doubts_find(f->caches.doubts, attr->ino, NULL);
+    pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);
     stream_files_on_open(&f->stream_files, attr, may_buffer(f, attr->ino, &file) ? file.fh : 0,
@@ -241,13 +256,14 @@ bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *
 }
 
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                  uint16_t opener)
+                  uint16_t opener, bool is_forced)
 {
-    struct fuse_entry_param entry = attr_to_entry(attr, (struct lifetime){0});
+    struct fuse_entry_param entry = attr_to_entry(attr, (struct lifetime){.is_forced = is_forced});
     if (inode_refs_get(f->config.inodes, f->mount, attr->ino) < 0) {
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
+    doubts_on_entry(f->caches.doubts, attr->ino, attr->slot);
     entry.ino = inode_refs_node(f->config.inodes, attr->ino);
     struct fuse_file_info file = open_file(fuse, attr, flags, opener, 0);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {

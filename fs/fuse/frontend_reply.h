@@ -18,12 +18,16 @@ void reply_attr(fuse_req_t fuse, const struct fs_attr *attr, uint64_t lifetime_n
 
 /* Give the inode to the kernel: counted before the answer, taken back where it did not arrive.
  * @is_alias: under an alias node ID (fs/fuse/ops/node_ids.h), which gets no @lifetime. */
+/* A reply that the kernel never discards has this st_blksize, and no timeout. No program sees it
+ * without a further request, but a round can measure it (fs/fuse/cache/doubts.h). */
+enum { FORCED_BLOCK_SIZE = 128 * 1024 };
+void reply_setattr(fuse_req_t fuse, const struct fs_attr *attr);
 void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, bool is_alias,
                  struct lifetime lifetime);
 /* There is no such name, and will not be for @name_ns. */
 void reply_nothing(fuse_req_t fuse, uint64_t name_ns);
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                  uint16_t opener);
+                  uint16_t opener, bool is_forced);
 
 /* Opens the regular file @attr. The reply must be the next one of this thread. If it fails, call
  * close_file(). @file_facts: from open_mode_read_contents(). */

@@ -78,6 +78,23 @@ struct fs_attr look_attr(struct look *l, uint64_t ino, const char *name, size_t 
     return rc < 0 ? (struct fs_attr){0} : attr;
 }
 
+int look_read_attr(struct store *store, struct write_buffer *layer, uint64_t ino,
+                   struct fs_attr *attr, uint64_t *slot)
+{
+    struct look look;
+    int rc = look_init(&look, store, layer);
+    if (rc == 0)
+        rc = look_begin(&look);
+    if (rc == 0) {
+        rc = store_getattr(look.both, ino, attr);
+        if (slot)
+            *slot = store_read_slot(look.store);
+        look_end(&look);
+    }
+    look_deinit(&look);
+    return rc;
+}
+
 bool look_is_current(const struct look *l, const struct frontend_backend *backend, uint64_t ino)
 {
     const struct read_set set = {.inos = {ino}};

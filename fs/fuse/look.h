@@ -21,6 +21,10 @@ int look_begin(struct look *l);
 void look_end(struct look *l);
 /* Opens @l to read the attributes of @ino, or of its entry @name. Zeros if there are none. */
 struct fs_attr look_attr(struct look *l, uint64_t ino, const char *name, size_t name_size);
+/* The same for the attributes of @ino, with a view of its own. Sets *@slot to that of the store,
+ * unless it is NULL. Returns as look_begin(). */
+int look_read_attr(struct store *store, struct write_buffer *layer, uint64_t ino,
+                   struct fs_attr *attr, uint64_t *slot);
 
 /* Opens a view on the snapshot of @store, which the caller keeps. Returns as look_begin(). */
 int look_from(struct look *l, struct store_reader *store, struct write_buffer *layer);

@@ -9,12 +9,13 @@
 #include "base/log.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/stale_read.h"
 #include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/gauge.h"
 #include "fs/fuse/system/mount_target.h"
 
 enum {
@@ -115,7 +116,7 @@ static void reply_error(fuse_req_t fuse, int error)
 
 static bool is_blocked(const struct read_op *op, const struct found *found)
 {
-    return op->is_gate && found->error == 0 && S_ISDIR(found->u.attr.mode) &&
+    return op->is_gate && !op->is_gauge && found->error == 0 && S_ISDIR(found->u.attr.mode) &&
            frontend_cache_is_blocked(fuse_req_userdata(op->fuse), op->ino,
                                      fuse_req_ctx(op->fuse)->pid);
 }
@@ -126,7 +127,6 @@ static void read_run(struct request *request, int error, struct store_reader *re
 {
     struct call *c = container_of(request, struct call, request);
     if (call_claim(c)) {
-        c->u.read.epoch = c->epoch;
         if (error == -EBADMSG && c->u.read.is_overdue && !stopped_is(c->frontend))
             serve_overdue(&c->u.read, NULL);
         else if (error < 0)
@@ -137,13 +137,6 @@ static void read_run(struct request *request, int error, struct store_reader *re
             read_op_serve_later(&c->u.read);
     }
     call_unref(c);
-}
-
-/* The read includes the truncations that it has waited for. */
-static void renew_epoch(struct request *request)
-{
-    struct call *c = container_of(request, struct call, request);
-    c->epoch = pages_epoch(c->frontend->caches.pages);
 }
 
 /* @claim: of WAIT_CLAIM, otherwise NULL. The node follows a repair with a read index. */
@@ -157,7 +150,6 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     c->u.read.has_old_index = op->has_index && reason != WAIT_READ_INDEX;
     c->u.read.is_stale = false;
     c->u.read.repairs += reason == WAIT_REPAIR;
-    c->request.before_read = renew_epoch;
     c->request.run = read_run;
     c->awaits_cluster = reason != WAIT_DIRECTORY;
     c->awaits_gate = reason == WAIT_DIRECTORY && op->is_gate;
@@ -197,6 +189,13 @@ void read_op_serve_overdue(const struct read_op *op)
     frontend_cache_wake(f);
 }
 
+void read_op_repeat(const struct read_op *op)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    wait_for(op, WAIT_DIRECTORY, NULL);
+    frontend_cache_wake(f);
+}
+
 /* The directory may have been unblocked before the request was queued. */
 static void serve_unblocked(const struct read_op *op)
 {
@@ -212,6 +211,25 @@ static void serve_written_back(struct call *c, const struct fs_outcome *none)
     (void)none;
     c->u.read.is_written_back = true;
     read_run(&c->request, 0, NULL);
+}
+
+static void drop_to_write_back(struct job *job)
+{
+    drop_pages(job->call->frontend, job->ino, 0, UINT64_MAX);
+}
+
+/* A hole in the store may be filled in pages that a mapping has modified. */
+static bool has_dirty_pages(const struct read_op *op)
+{
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    return !op->is_written_back && pages_may_be_dirty(f->caches.pages, op->ino);
+}
+
+static void write_back_first(const struct read_op *op)
+{
+    struct job *job = job_new_read(op, op->ino, serve_written_back);
+    if (job)
+        job_drop(job, job->ino, drop_to_write_back, job_finish);
 }
 
 static void read_synced(struct request *request, int error, const struct fs_outcome *outcome)
@@ -297,15 +315,6 @@ static void serve_remotely(const struct read_op *op, const struct found *found)
         backend->fetch(backend->context, &c->request);
 }
 
-static void reply_attributes(const struct read_op *op, const struct found *found)
-{
-    struct frontend *f = fuse_req_userdata(op->fuse);
-    if (replay_state_postpones(&f->replay, &found->u.attr))
-        read_op_serve_later(op);
-    else
-        reply_after_drop(op, found);
-}
-
 static void reply_found(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
@@ -313,10 +322,10 @@ static void reply_found(const struct read_op *op, const struct found *found)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
-    else if (op->has_attributes)
-        reply_attributes(op, found);
-    else if (op->accepts_local && replay_state_postpones_open(&f->replay, op->ino))
+    else if (op->is_open && replay_state_postpones_open(&f->replay, op->ino))
         read_op_serve_later(op);
+    else if (op->has_attributes || op->is_open)
+        settle_and_reply(op, found);
     else
         op->reply(op, found);
 }
@@ -400,7 +409,7 @@ static void answer(const struct read_op *op, const struct found *found)
         serve_unblocked(op);
         break;
     case READ_NEEDS_WRITEBACK:
-        write_back_first(op, serve_written_back);
+        write_back_first(op);
         break;
     case READ_COMPLETE:
         reply_found(op, found);
@@ -487,7 +496,7 @@ static void serve_stale(const struct read_op *request, struct store_reader *stor
     if (found.error < 0)
         reply_error(op.fuse, found.error);
     else if (op.has_attributes)
-        reply_after_drop(&op, &found);
+        settle_and_reply(&op, &found);
     else
         op.reply(&op, &found);
     free(found.memory);
@@ -646,7 +655,8 @@ static void serve_new(const struct read_op *op)
     /* A walk to .paxfs must not wait for a claim or an unconfirmed change of the root. */
     if (is_walk && !has_lease && !read_op_is_lookup(op))
         read_op_serve_stale(op);
-    else if ((op->accepts_local || is_walk) && !has_fallen_back(fuse_req_userdata(op->fuse)))
+    else if (((op->accepts_local && !op->is_open) || is_walk) &&
+             !has_fallen_back(fuse_req_userdata(op->fuse)))
         serve_own(op);
     else
         read_op_serve_later(op);
@@ -656,7 +666,11 @@ void read_op_serve(const struct read_op *op)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     struct read_op begun = *op;
-    begun.epoch = pages_epoch(f->caches.pages);
+    if (gauge_is_caller(f->caches.gauge, fuse_req_ctx(op->fuse)->pid)) {
+        begun.is_gauge = begun.accepts_local = begun.is_written_back = true;
+        serve_own(&begun);
+        return;
+    }
     if (begun.first_buffer == 0)
         begun.first_buffer = streams_first(f->config.streams);
     serve_new(&begun);

@@ -14,6 +14,7 @@
 struct lifetime {
     uint64_t name_ns, attributes_ns;
     struct kcache_grant offer; /* for the attributes, if they have a timeout */
+    bool is_forced;            /* see FORCED_BLOCK_SIZE */
 };
 
 /* The result of a read, before the kernel has it. */
@@ -39,6 +40,7 @@ struct found {
         struct { /* in the snapshot, or in `memory` */
             const void *bytes;
             size_t size;
+            uint64_t slot; /* of a listing */
         } view;
         struct {
             struct iovec pieces[STORE_IOV_MAX];
@@ -79,31 +81,34 @@ struct read_op {
     uint64_t size_before_fetch; /* the largest size of the file at a cache miss */
     /* It must include the buffers of streams from this one on. read_op_serve() replaces 0. */
     uint64_t first_buffer;
-    uint32_t repairs;     /* how often it waited for the repair of a record */
-    bool is_gate;         /* the reply lets path walks use a directory's cached names */
-    bool has_attributes;  /* the reply reports the attributes that were found */
-    bool is_for_read;     /* a GETATTR that the kernel sends before a read */
-    bool is_statx;        /* a GETATTR whose reply has the time of birth */
-    bool accepts_local;   /* the local store suffices, even if it is behind */
-    bool is_written_back; /* it has waited for the modified pages of mappings */
-    bool has_index;       /* it has waited for a read index, so any later snapshot is current */
-    bool has_old_index;   /* another wait has followed */
-    bool has_slots;       /* it has waited for this host's write-behind changes */
-    bool has_fetched;     /* it has waited for chunks that were not cached */
-    bool needs_quorum;    /* it fails on a mount that has fallen back */
-    bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
-    bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */
-    bool is_overdue;      /* its `overdue` rule applies now */
-    bool plus;            /* READDIRPLUS */
-    const char *name;     /* NUL-terminated, or NULL */
+    uint32_t repairs;    /* how often it waited for the repair of a record */
+    bool is_gate;        /* the reply lets path walks use a directory's cached names */
+    bool has_attributes; /* the reply reports the attributes that were found */
+    bool is_for_read;    /* a GETATTR that the kernel sends before a read */
+    bool is_statx;       /* a GETATTR whose reply has the time of birth */
+    bool accepts_local;  /* the local store suffices, even if it is behind */
+    bool is_open;        /* an OPEN of a file: other hosts' changes must precede it, not its own */
+    bool is_gauge;       /* fs/fuse/system/gauge.h waits for it, so it waits for nothing */
+    bool is_measured, has_wrong_size; /* the results of settle_end(), with `measured_size` */
+    bool is_written_back;             /* it has waited for the modified pages of mappings */
+    bool has_index;     /* it has waited for a read index, so any later snapshot is current */
+    bool has_old_index; /* another wait has followed */
+    bool has_slots;     /* it has waited for this host's write-behind changes */
+    bool has_fetched;   /* it has waited for chunks that were not cached */
+    bool needs_quorum;  /* it fails on a mount that has fallen back */
+    bool is_passed_on;  /* it has skipped a read index because the mount had fallen back */
+    bool is_stale;      /* it is being served as fs/fuse/stale_read.h describes */
+    bool is_overdue;    /* its `overdue` rule applies now */
+    bool plus;          /* READDIRPLUS */
+    const char *name;   /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
     uint32_t opcode;
     enum overdue_rule overdue;
+    uint64_t measured_size;
+    unsigned file_facts;     /* of an OPEN whose reply is held */
     uint64_t since_ns;       /* the start of a wait that was restarted; otherwise 0 */
-    uint64_t arrived_ns;     /* with is_for_read */
-    uint64_t epoch;          /* pages_epoch() before its snapshot */
     uint64_t overlap_serial; /* of a READ: overlaps_serial() before its snapshot */
 };
 
@@ -117,6 +122,8 @@ void read_op_serve(const struct read_op *op);
 void read_op_serve_stale(const struct read_op *op);
 /* Serves @op after a read index: for reads that fs/store/read/pending.h cannot check. */
 void read_op_serve_later(const struct read_op *op);
+/* Serves @op again after a wait, on a reader thread. Any thread. */
+void read_op_repeat(const struct read_op *op);
 /* Passes @op to a reader thread. As its `overdue` rule says, that thread serves it from the store
  * as it is, or lets it wait for a read index. */
 void read_op_serve_overdue(const struct read_op *op);

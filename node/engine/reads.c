@@ -31,8 +31,6 @@ static void *reader_main(void *argument)
     struct queue_item *item;
     while ((item = queue_take_one_wait(&r->ready))) {
         struct request *request = container_of(item, struct request, item);
-        if (request->before_read)
-            request->before_read(request);
         int rc = error ? error : store_read_begin(reader);
         run(r, request, rc, rc ? NULL : reader);
         if (rc == 0)
@@ -147,17 +145,10 @@ bool reads_must_recall(struct reads *r)
 {
     uint64_t lent_ns = atomic_load_explicit(&r->lent_until_ns, memory_order_relaxed);
     uint64_t until_ns = leave_until_ns(r);
-    if (until_ns != 0)
-        r->leave_end_ns = until_ns;
     if (lent_ns == 0 || until_ns >= clock_now_ns() + LEND_SPARE_NS)
         return false;
     atomic_store(&r->lent_until_ns, 0);
     return true;
-}
-
-bool reads_is_recall_late(const struct reads *r)
-{
-    return clock_now_ns() >= r->leave_end_ns;
 }
 
 static enum pending_verdict verdict_of_leader(struct reads *r, struct store_reader *reader,

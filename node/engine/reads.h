@@ -58,7 +58,6 @@ struct reads {
 
     struct read_leave leading, holding;
     _Atomic uint64_t lent_until_ns; /* the kernel may believe what it was told, but no longer */
-    uint64_t leave_end_ns;          /* the last known expiry of a lease; loop thread */
 
     _Atomic uint32_t user_reads;      /* on the mount, since the core's previous tick */
     enum distant_reads distant_reads; /* loop thread */
@@ -83,8 +82,6 @@ uint64_t reads_lend_ns(struct reads *r);
 /* Loop thread, after reads_publish() and every few milliseconds: leave to read ends, or soon will,
  * and the kernel may believe something yet. True once: it is to forget that now. */
 bool reads_must_recall(struct reads *r);
-/* After reads_must_recall(): the lease has already run out, as after a pause of the daemon. */
-bool reads_is_recall_late(const struct reads *r);
 /* Any thread. Whether what was read from @reader's snapshot, of which @set tells, is current. */
 enum pending_verdict reads_verdict(struct reads *r, struct store_reader *reader,
                                    const struct read_set *set);

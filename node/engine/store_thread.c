@@ -116,12 +116,9 @@ static void announce_early(struct store_thread *s)
 {
     for (size_t i = 0; i < s->change_count; i++) {
         const struct fs_change *change = &s->changes[i].change;
-        if (change->kind == FS_RIGHTS_SET)
-            s->callbacks.on_change(s->callbacks.context, change);
-        if ((change->kind == FS_DATA || change->is_moved_dir) && s->callbacks.before_commit)
+        bool is_early = change->kind == FS_DATA || change->kind == FS_RIGHTS_SET || change->is_moved_dir;
+        if (is_early && s->callbacks.before_commit)
             s->callbacks.before_commit(s->callbacks.context, change);
-        if (change->is_shrink || (change->kind == FS_MTIME_SET && S_ISREG(change->attr.mode)))
-            s->callbacks.on_change(s->callbacks.context, change);
     }
 }
 

@@ -46,12 +46,9 @@ struct store_thread_callbacks {
                        const struct store_applied *result);
     void (*on_result)(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result);
-    /* FS_RIGHTS_SET, and a file's FS_MTIME_SET or truncation, also come before each attempt to
-     * commit them, without a valid name. No read may find the new state before the frontend knows
-     * of it (fs/fuse/cache/pages.h, fs/fuse/ops/rights.h). */
     void (*on_change)(void *context, const struct fs_change *change);
-    /* Each FS_DATA and each move of a directory to another parent, before each attempt to commit
-     * it. The change has no valid name yet. May be NULL. */
+    /* Each FS_DATA and FS_RIGHTS_SET, and each move of a directory to another parent, before each
+     * attempt to commit it. The change has no valid name yet. May be NULL. */
     void (*before_commit)(void *context, const struct fs_change *change);
     /* All is told of every slot up to @slot. From the store thread; may be NULL. */
     void (*on_told)(void *context, uint64_t slot);

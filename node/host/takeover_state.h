@@ -7,7 +7,6 @@
 #ifndef NODE_HOST_TAKEOVER_STATE_H
 #define NODE_HOST_TAKEOVER_STATE_H
 
-#include "fs/fuse/cache/pages.h"
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
@@ -69,7 +68,7 @@ struct takeover_state {
     struct wal_mirror_memory mirror; /* has its own validity check */
     struct takeover_fallback fallback;
     bool has_current_services; /* node/takeover_floor.h */
-    struct pages_truncations truncations;
+    uint64_t unused[8192];
     struct takeover_held more_held[KEPT_MORE_HELD_MAX]; /* used while `held` is full */
     uint64_t more_reserved[65536];
     struct takeover_checked checked;

@@ -225,6 +225,9 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
     case WAIT_PAGES:
         say(c, "kernel", "this host's kernel to drop cached pages of the file");
         break;
+    case WAIT_HOSTS:
+        say(c, "kernel", "the other hosts that may use the file to update their caches");
+        break;
     case WAIT_FENCE:
         if (!explain_standstill(h, c))
             say(c, "lock", "the end of the fence of a service that has lost a lock");

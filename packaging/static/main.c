@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "fs/fuse/inotify/replayer.h"
+#include "fs/fuse/system/gauge.h"
 
 /* CMakeLists.txt gives these names to the main() of each program. */
 int paxfs_main(int argc, char **argv);
@@ -34,6 +35,7 @@ int main(int argc, char **argv)
         {"paxfsd", paxfsd_main},           {REPLAYER_NAME, paxfsd_main},
         {"mount.paxfs", mount_paxfs_main}, {"mount.fuse.paxfs", mount_paxfs_main},
         {"paxfs-csi", paxfs_csi_main},     {"paxfs-docker", paxfs_docker_main},
+        {GAUGE_NAME, paxfsd_main},
     };
     if (!avoid_host_modules()) {
         (void)fputs("paxfs: cannot initialize name resolution and OpenSSL; check that the host has "

@@ -15,6 +15,8 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/cursor.h"
+#include "fs/exchange/exchange.h"
+#include "fs/fuse/system/gauge.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/cache/kcache.h"
@@ -49,6 +51,7 @@ struct local_backend {
     struct store *store;
     struct inode_refs *inodes;
     struct streams *streams;
+    struct exchange *exchange; /* it has no other hosts */
     struct inode_reports reports;
     struct operations operations;
     struct frontend *frontend; /* NULL: not mounted */
@@ -331,8 +334,6 @@ static void *read_main(void *context)
             r->run(r, -ESHUTDOWN, NULL);
             continue;
         }
-        if (r->before_read)
-            r->before_read(r);
         check(store_read_begin(reader), "store_read_begin");
         r->run(r, 0, reader);
         store_read_end(reader);
@@ -657,12 +658,20 @@ int local_backend_mount_fuse(struct local_backend *b)
     return b->fuse_fd;
 }
 
+/* The frontend executes its own program as the gauge. */
+[[gnu::constructor]] static void become_gauge(int argc, char **argv)
+{
+    if (argc == 2 && strcmp(argv[0], GAUGE_NAME) == 0)
+        _exit(gauge_main(argv[1]));
+}
+
 struct frontend_config local_backend_frontend_config(struct local_backend *b, int fuse_fd)
 {
     return (struct frontend_config){
         .store = b->store,
         .inodes = b->inodes,
         .streams = b->streams,
+        .exchange = b->exchange,
         .operations = &b->operations,
         .node_id = LOCAL_NODE,
         .fuse_fd = fuse_fd,
@@ -768,6 +777,7 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
     b->slot = store_applied(b->store);
     b->inodes = inode_refs_new();
     b->streams = streams_new(NULL);
+    b->exchange = exchange_new(1, clock_now_ns(), do_nothing, NULL);
     ASSERT(b->inodes);
     b->reports =
         (struct inode_reports){.inodes = b->inodes, .submit = backend_submit, .context = b};
@@ -831,6 +841,7 @@ void local_backend_stop(struct local_backend *b)
     store_close(b->store);
     inode_refs_free(b->inodes);
     streams_free(b->streams);
+    exchange_free(b->exchange);
     pthread_cond_destroy(&b->changed);
     pthread_mutex_destroy(&b->apply_lock);
     pthread_mutex_destroy(&b->lock);

@@ -248,6 +248,26 @@ static void fill_key_id(struct key_id *id, struct prng *r)
         id->bytes[i] = (uint8_t)prng_next(r);
 }
 
+static void fill_files(struct wire_samples *s, struct prng *r)
+{
+    struct file_report *f = &s->messages[WIRE_FILES].files;
+    s->messages[WIRE_FILES].kind = PEER_FILES;
+    *f = (struct file_report){.life = any_u64(r) | 1,
+                              .serial = any_u64(r) | 1,
+                              .echo_life = any_u64(r),
+                              .echo = any_u64(r),
+                              .wants_reply = true,
+                              .is_excused = true,
+                              .changed_count = s->holder_count,
+                              .used_count = s->holder_count,
+                              .changed = s->changed,
+                              .used = s->used};
+    for (uint32_t i = 0; i < s->holder_count; i++) {
+        s->changed[i] = (struct changed_file){any_u64(r) | 1, any_u64(r)};
+        s->used[i] = (struct used_file){any_u64(r) | 1, any_u64(r), i};
+    }
+}
+
 static void fill_host_keys(struct wire_samples *s, struct prng *r)
 {
     struct peer_host_keys *k = &s->messages[WIRE_HOST_KEYS].host_keys;
@@ -431,6 +451,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     fill_trace(m, &r);
     fill_report(s, command_size, &r);
     fill_host_keys(s, &r);
+    fill_files(s, &r);
     return s;
 }
 
@@ -683,6 +704,20 @@ static bool same_key_list(const struct key_list *a, const struct key_list *b)
     return a->version == b->version && a->count == b->count;
 }
 
+static bool same_files(const struct file_report *a, const struct file_report *b)
+{
+    bool same = a->life == b->life && a->serial == b->serial && a->echo_life == b->echo_life &&
+                a->echo == b->echo && a->wants_reply == b->wants_reply &&
+                a->is_complete == b->is_complete && a->is_excused == b->is_excused &&
+                a->changed_count == b->changed_count && a->used_count == b->used_count;
+    for (uint32_t i = 0; same && i < a->changed_count; i++)
+        same = a->changed[i].ino == b->changed[i].ino && a->changed[i].slot == b->changed[i].slot;
+    for (uint32_t i = 0; same && i < a->used_count; i++)
+        same = a->used[i].ino == b->used[i].ino && a->used[i].settled == b->used[i].settled &&
+               a->used[i].flags == b->used[i].flags;
+    return same;
+}
+
 static bool same_host_keys(const struct peer_host_keys *a, const struct peer_host_keys *b)
 {
     return a->number == b->number && a->wanted == b->wanted && a->is_stored == b->is_stored &&
@@ -801,6 +836,8 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
         return same_snapshot_data(&a->snapshot_data, &b->snapshot_data);
     case PEER_KEYS:
         return same_keys(&a->keys, &b->keys);
+    case PEER_FILES:
+        return same_files(&a->files, &b->files);
     case PEER_HOST_KEYS:
         return same_host_keys(&a->host_keys, &b->host_keys);
     case PEER_MEMBERS:
@@ -1139,6 +1176,10 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return bad_snapshot_data(&m->snapshot_data, f);
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
+    case PEER_FILES:
+        return m->files.changed_count > REPORT_CHANGED_MAX || m->files.used_count > REPORT_USED_MAX
+                   ? "files"
+                   : NULL;
     case PEER_HOST_KEYS:
         return bad_key_list(&m->host_keys.trusted);
     case PEER_MEMBERS:

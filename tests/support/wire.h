@@ -40,6 +40,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_CHUNK,
                    WIRE_STUBS_GET,
                    WIRE_HOST_KEYS,
+                   WIRE_FILES,
                    WIRE_SAMPLES
 };
 
@@ -52,6 +53,8 @@ struct wire_samples {
     struct pvalue values[ENTRIES_MAX];  /* the same at the p2a's ballot */
     struct pvalue decided[ENTRIES_MAX]; /* the same without ballots */
     uint64_t slots[ENTRIES_MAX];
+    struct changed_file changed[REPORT_CHANGED_MAX];
+    struct used_file used[REPORT_USED_MAX];
     struct holder holders[MEMBERS_MAX];
     struct vote_run runs[VOTE_RUNS_MAX];
     uint32_t holder_count; /* as many as entries, but at most MEMBERS_MAX */

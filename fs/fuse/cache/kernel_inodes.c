@@ -47,12 +47,6 @@ void kernel_raise_size(struct kernel_inodes *k, uint64_t ino, uint64_t size)
     }
 }
 
-void kernel_extend(struct kernel_inodes *k, uint64_t ino, uint64_t size)
-{
-    kernel_raise_size(k, ino, size);
-    kernel_drop_pages(k, ino, size - 1, 1);
-}
-
 void kernel_remove_name(struct kernel_inodes *k, const struct fs_change *change)
 {
     uint64_t parents[INODE_NODES_MAX];

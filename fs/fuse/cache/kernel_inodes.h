@@ -28,8 +28,6 @@ bool kernel_drop_pages(struct kernel_inodes *k, uint64_t ino, uint64_t offset, u
 /* Raises the kernel's size of the file to at least @size. Replies in flight are discarded only if
  * it was smaller. May block, and may leave an empty page, which the next read fills. */
 void kernel_raise_size(struct kernel_inodes *k, uint64_t ino, uint64_t size);
-/* Like kernel_raise_size(), but drops that page, so that replies in flight are always discarded. */
-void kernel_extend(struct kernel_inodes *k, uint64_t ino, uint64_t size);
 /* Queues the removal of the dentry that the FS_ENTRY_GONE @change names. While the dentry is
  * cached, the kernel sends no FORGET, and the space of a deleted file cannot be freed. */
 void kernel_remove_name(struct kernel_inodes *k, const struct fs_change *change);

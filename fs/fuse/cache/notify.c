@@ -48,10 +48,7 @@ struct notify {
     size_t entry_count;
     _Atomic uint64_t unsent_entries, unsent_pages;
     bool stop;
-    /* The arguments of notify_run(). */
-    struct fuse_session *session;
-    bool (*must_drop)(void *context, uint64_t ino);
-    void *context;
+    struct fuse_session *session; /* of notify_run() */
 };
 
 static void run_notice(struct work *work);
@@ -124,12 +121,7 @@ bool notify_is_pending(struct notify *n, uint64_t dir)
 
 bool notify_is_busy(const struct notify *n)
 {
-    return n->unsent_entries > 0 || notify_is_sweeping(n);
-}
-
-bool notify_is_sweeping(const struct notify *n)
-{
-    return n->unsent_pages > 0;
+    return n->unsent_entries > 0 || n->unsent_pages > 0;
 }
 
 bool notify_hold(struct notify *n, bool on)
@@ -170,8 +162,7 @@ static void run_notice(struct work *work)
          * raise no event. It needs that directory's lock anyway. */
         if (notice->deleted)
             work_pool_await_earlier(n->pool, work, NODE_INO(notice->deleted));
-        if (notice->name_size > 0 || n->must_drop(n->context, notice->ino))
-            send_notice(n->session, notice);
+        send_notice(n->session, notice);
     }
     n->unsent_entries -= notice->name_size > 0;
     n->unsent_pages -= notice->name_size == 0;
@@ -208,12 +199,9 @@ void notify_leave_files(int device)
     close_range((unsigned)device + 1, ~0U, 0);
 }
 
-void notify_run(struct notify *n, struct fuse_session *session,
-                bool (*must_drop)(void *context, uint64_t ino), void *context)
+void notify_run(struct notify *n, struct fuse_session *session)
 {
     n->session = session;
-    n->must_drop = must_drop;
-    n->context = context;
     work_pool_run(n->pool);
 }
 

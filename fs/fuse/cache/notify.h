@@ -15,10 +15,8 @@ struct work;
 
 struct notify *notify_new(void); /* NULL: no memory */
 void notify_free(struct notify *n);
-/* Sends notices until notify_stop(), on threads that share the caller's descriptor table.
- * A notify_inode() is omitted if @must_drop returns false when its turn comes. */
-void notify_run(struct notify *n, struct fuse_session *session,
-                bool (*must_drop)(void *context, uint64_t ino), void *context);
+/* Sends notices until notify_stop(), on threads that share the caller's descriptor table. */
+void notify_run(struct notify *n, struct fuse_session *session);
 
 /* Drop the cached name, so that the kernel forgets an inode that another host unlinked. @deleted:
  * the node that went with it, whose watchers (inotify) are to hear of it: at most one for each
@@ -41,8 +39,6 @@ bool notify_has_sent(struct notify *n, uint64_t dir, uint64_t position);
 bool notify_is_pending(struct notify *n, uint64_t dir);
 /* Any notice is unsent. A single process can keep this true, so no call may wait for it. */
 bool notify_is_busy(const struct notify *n);
-/* Likewise, but only for notify_inode(). */
-bool notify_is_sweeping(const struct notify *n);
 
 /* Send nothing more until it is let go. True: nothing is being sent either. */
 bool notify_hold(struct notify *n, bool on);

@@ -234,7 +234,6 @@ int replay_run(struct replay *r, const struct replay_step *step)
                  PLACEHOLDER_FIRST + (atomic_load(&s->placeholder) + 1) % PLACEHOLDER_COUNT);
     publish(s, step);
     int rc = exchange(r, step);
-    atomic_store(&s->setting.ino, 0);
     publish(s, &(struct replay_step){0});
     int refusal = atomic_load(&s->refusal);
     return rc < 0 && rc != -ECHILD && refusal < 0 ? refusal : rc;

@@ -11,14 +11,13 @@
 #include "base/level.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/inotify/eviction.h"
 #include "fs/fuse/inotify/replayer.h"
 
 /* Other replies are postponed for at most this long, even if the replayer is stopped. */
-#define SETTING_NS_MAX NS_PER_S
 
 static_assert(REPLAY_SINK_INO > PSEUDO_DIR_INO + PSEUDO_FILES, "pseudo_refuses() covers the sink");
 static_assert(REPLAY_RENAME_FLAGS == (RENAME_NOREPLACE | RENAME_WHITEOUT));
@@ -154,36 +153,31 @@ static int report(const struct diverted *d, const char *name)
                                .fuse = d->fuse,
                                .what = "notify",
                                .ino = d->ino,
-                               .is_statx = worker_self()->asked.statx,
-                               .epoch = pages_epoch(d->f->caches.pages)};
+                               .has_attributes = true,
+                               .is_statx = worker_self()->asked.statx};
     struct found found = {0};
     int rc = read_attr(d, name, &found.u.attr);
     if (rc == 0)
-        reply_after_drop(&op, &found);
+        settle_and_reply(&op, &found);
     return rc;
 }
 
 static int serve_setattr(const struct diverted *d)
 {
-    struct replay_state *s = &d->f->replay;
-    struct page_table *pages = d->f->caches.pages;
+    struct doubts *doubts = d->f->caches.doubts;
     struct fs_attr attr;
     if (d->ino != NODE_INO(d->step.node))
         return -EAGAIN; /* a stale dentry, which is about to be invalidated */
-    atomic_store(&s->setting.until_ns, clock_now_ns() + SETTING_NS_MAX);
-    atomic_store(&s->setting.slot, 0);
-    atomic_store(&s->setting.ino, d->ino); /* before the read */
-    uint64_t epoch = pages_epoch(pages);
     int rc = read_attr(d, NULL, &attr);
     if (rc < 0)
         return rc;
-    atomic_store(&s->setting.slot, attr.slot);
-    /* The kernel holds the inode's lock, so this reply must not wait for a drop. */
-    if (pages_are_outdated(pages, &attr) ||
-        pages_on_reply(pages, &attr, epoch, PAGES_FOR_SETATTR, fuse_req_ctx(d->fuse)->pid,
-                       clock_now_ns()) == PAGES_DROP_FIRST)
+    /* The kernel holds the inode's lock, so this reply must not wait for a round. */
+    const struct forced_reply reply = {d->ino, fuse_req_ctx(d->fuse)->pid, attr.ctime_ns,
+                                       .until_ns = clock_now_ns() + DOUBTS_APPLY_NS};
+    if ((open_files_is_open(d->f->open_files, d->ino) && doubts_find(doubts, d->ino, NULL)) ||
+        !doubts_on_forced(doubts, reply, attr.slot))
         return -EAGAIN;
-    reply_attr(d->fuse, &attr, 0, false);
+    reply_setattr(d->fuse, &attr);
     return 0;
 }
 

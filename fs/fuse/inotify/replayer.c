@@ -16,12 +16,13 @@
 
 #include "base/libc.h"
 #include "base/privileges.h"
+#include "fs/fuse/system/node_handle.h"
 #include "fs/fuse/tables/replay_state.h"
 
 #define SINK_ENTRY     "x"
 #define REMOVED_SUFFIX " (deleted)"
 
-enum { FILEID_INO64_GEN = 0x81, ROOT_NODE = 1 };
+enum { ROOT_NODE = 1 };
 
 /* A path for an O_PATH descriptor. It refers to a symbolic link itself, not to its target. */
 struct fd_path {
@@ -51,18 +52,6 @@ static int copy_mount(const char *mountpoint, const char *minor)
     return st.stx_dev_major == 0 && st.stx_dev_minor == strtoul(minor, NULL, 10) ? root : -EXDEV;
 }
 
-/* Opens an inode that the kernel holds. */
-static int open_node(uint64_t node)
-{
-    const uint32_t words[3] = {(uint32_t)(node >> 32), (uint32_t)node, 0 /* generation */};
-    union {
-        struct file_handle handle;
-        char bytes[sizeof(struct file_handle) + sizeof words];
-    } u = {.handle = {.handle_bytes = sizeof words, .handle_type = FILEID_INO64_GEN}};
-    memcpy(u.bytes + sizeof u.handle, words, sizeof words);
-    return checked(open_by_handle_at(AT_FDCWD, &u.handle, O_PATH));
-}
-
 static int hello(int root)
 {
     if (root < 0)
@@ -75,7 +64,7 @@ static int enter(int root)
 {
     if (fchdir(root) < 0)
         return -errno;
-    int fd = open_node(ROOT_NODE);
+    int fd = node_handle_open(ROOT_NODE);
     if (fd < 0)
         return fd;
     close(fd);
@@ -144,7 +133,7 @@ static int probe(int dir, const struct replay_step *step)
         return -EAGAIN;
     if (step->node == 0)
         return REPLAY_DENTRY_NONE;
-    int fd = open_node(step->node);
+    int fd = node_handle_open(step->node);
     if (fd < 0) /* the kernel needed a LOOKUP for the inode, or for the parent of a directory */
         return fd == -ESTALE || fd == -ENOMEM ? REPLAY_DENTRY_NONE : fd;
     rc = (int)classify_dentry(fd, step->name);
@@ -194,7 +183,7 @@ static int touch_name(int dir, const struct replay_step *step)
 
 static int rename_into(int dir, const struct replay_step *step)
 {
-    int source = open_node(step->source.parent);
+    int source = node_handle_open(step->source.parent);
     if (source < 0)
         return -ESTALE;
     int rc = checked(renameat2(source, step->source.name, dir, step->name, REPLAY_RENAME_FLAGS));
@@ -204,7 +193,7 @@ static int rename_into(int dir, const struct replay_step *step)
 
 static int perform(const struct replay_step *step, int sink)
 {
-    int rc, fd = open_node(step->parent ? step->parent : step->node);
+    int rc, fd = node_handle_open(step->parent ? step->parent : step->node);
     if (fd < 0)
         return -ESTALE;
     if (step->actions == REPLAY_PROBE)

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/dropper.h"
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/store/read/quota_query.h"
 

@@ -12,7 +12,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/buffered.h"
@@ -270,7 +270,7 @@ static void end_lock(struct call *c, int error, uint64_t epoch)
         if (call_claim(c))
             reply_lock(c, error);
         call_unref(c);
-    } else if (!guards_data || !hold_lock(c, reply_granted)) {
+    } else if (!guards_data || !settle_holds_lock(c, reply_granted)) {
         reply_granted(c, &(struct fs_outcome){0});
     }
 }

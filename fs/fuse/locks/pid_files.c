@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_lock.h"
+#include "fs/fuse/held_changes.h"
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/process.h"

@@ -4,14 +4,16 @@
 
 #include "fs/fuse/sqlite/main_file.h"
 
-static bool is_database(struct look *look, uint64_t ino)
+static bool has_whole_page(struct frontend *f, struct look *look, uint64_t ino, uint64_t end)
 {
     struct fs_attr attr;
     if (look_begin(look) < 0)
         return false;
-    bool is = store_getattr(look->both, ino, &attr) == 0 && sqlite_is_main_file(look->both, &attr);
+    bool has = store_getattr(look->both, ino, &attr) == 0 &&
+               ((end <= attr.size && !doubts_find(f->caches.doubts, ino, nullptr)) ||
+                sqlite_is_main_file(look->both, &attr));
     look_end(look);
-    return is;
+    return has;
 }
 
 /* The kernel can keep the last page of a cached write locked until the reply, if it is partly
@@ -24,6 +26,5 @@ bool write_locks_no_page(const struct call *c, struct look *look)
     uint64_t end = c->u.change.offset + c->u.change.size;
     if (end % page_size != 0 || c->u.change.size < page_size)
         return false;
-    return end <= pages_least_size(c->frontend->caches.pages, c->u.change.ino) ||
-           is_database(look, c->u.change.ino);
+    return has_whole_page(c->frontend, look, c->u.change.ino, end);
 }

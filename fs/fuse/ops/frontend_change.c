@@ -16,7 +16,7 @@
 #include "fs/fuse/ops/relaxed.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/held_changes.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
@@ -27,10 +27,12 @@
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/cached_write.h"
+#include "fs/fuse/ops/opening.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 #include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/refused_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/system/caller.h"
 
@@ -55,9 +57,18 @@ static void answer_change(struct call *c, bool is_awaited, int error,
     call_unref(c);
 }
 
+/* Without its reply, the kernel has not made the change. */
 static void answer_held(struct call *c, const struct fs_outcome *outcome)
 {
-    answer_change(c, call_claim(c), 0, outcome);
+    struct frontend *f = c->frontend;
+    bool is_awaited = call_claim(c);
+    uint64_t ino = c->u.change.ino ? c->u.change.ino : outcome->attr.ino;
+    if (!is_awaited && inode_refs_holds(f->config.inodes, ino))
+        doubts_add(f->caches.doubts, ino, DOUBT_ALL, 0);
+    if (!is_awaited && c->u.change.parent)
+        (void)notify_entry(f->inodes.notify, inode_refs_node(f->config.inodes, c->u.change.parent),
+                           c->name, strlen(c->name), 0);
+    answer_change(c, is_awaited, 0, outcome);
 }
 
 static bool holds_reply(struct call *c, const struct fs_outcome *outcome)
@@ -70,11 +81,11 @@ static bool holds_reply(struct call *c, const struct fs_outcome *outcome)
     return is_held;
 }
 
-/* The cached pages have the data of a write that failed, or that was applied elsewhere. */
+/* The cached pages have the data of a write that has failed. */
 static void drop_written_pages(struct frontend *f, enum change_pages pages, uint64_t ino)
 {
     if (pages == CHANGE_WRITES_CACHED || pages == CHANGE_WRITES_BACK)
-        drop_soon(f, &(struct fs_change){.ino = ino, .slot = UINT64_MAX});
+        settle_soon(f, ino);
 }
 
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
@@ -84,6 +95,10 @@ static void change_complete(struct request *request, int error, const struct fs_
         return;
     pid_locks_on_result(c);
     bool is_applied = error == 0 && outcome->error == 0;
+    if (error == 0 && !request->was_ahead)
+        c->frontend->caches.is_unawaited = false;
+    if (is_applied && c->is_claimable && request->result_slot)
+        kcache_on_own_reply(c->frontend->caches.names, request->result_slot, c->caller);
     if (is_applied && holds_reply(c, outcome))
         return;
     bool is_awaited = call_claim(c);
@@ -92,18 +107,17 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (!is_applied && is_awaited)
         call_note_refusal(c, error ? EIO : outcome->error,
                           error == 0 && (outcome->error == EIO || outcome->error == EROFS));
-    if (!is_applied || outcome->offset != c->u.change.offset)
+    if (!is_applied)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
     if (error == 0 && request->was_ahead && !is_awaited) {
         frontend_cache_on_unawaited(c->frontend, request);
-        drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
+        if (c->u.change.question != EXCHANGE_NOTHING)
+            settle_soon(c->frontend, c->u.change.ino);
     }
     if (error == 0 && !request->was_ahead) {
         c->frontend->caches.is_unawaited = !is_awaited;
         c->frontend->caches.was_unawaited |= !is_awaited;
     }
-    if (is_applied && is_awaited && request->result_slot)
-        kcache_on_own_reply(c->frontend->caches.names, request->result_slot, c->caller);
     answer_change(c, is_awaited, error, outcome);
 }
 
@@ -169,15 +183,27 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
-/* The previous daemon may not have dropped the pages of a write, and this one may be raising the
- * size of a truncated file. */
+/* The previous daemon may not have finished the waits of its reply. */
 static void answer_resent(struct call *c, const struct fs_outcome *held)
 {
-    enum change_pages pages = c->u.change.pages;
-    bool may_wait =
-        pages == CHANGE_WRITES_CACHED || pages == CHANGE_TRUNCATES || shared_pages_inherit(c);
-    if (!may_wait || !holds_reply(c, held))
+    shared_pages_inherit(c);
+    if (!holds_reply(c, held))
         answer_held(c, held);
+}
+
+static void change_submit(struct call *c)
+{
+    if (!sqlite_frames_delay(c))
+        shared_pages_submit(c);
+}
+
+static void submit_unless_running(struct call *c, const struct fs_outcome *check)
+{
+    c->request.skips_room_wait = true;
+    if (check->error)
+        call_complete(c, check->error);
+    else
+        change_submit(c);
 }
 
 static void change_begin(struct call *c)
@@ -188,8 +214,10 @@ static void change_begin(struct call *c)
     const struct fs_outcome *held = c->u.change.is_resent ? held_outcome(f, c->request.call) : NULL;
     if (held)
         answer_resent(c, held);
-    else if (!sqlite_frames_delay(c))
-        shared_pages_submit(c);
+    else if (c->u.change.may_be_running)
+        opening_check_truncation(c, submit_unless_running);
+    else
+        change_submit(c);
 }
 
 /* The session of a previous node ID cannot tell whether a resent change took effect. */
@@ -278,6 +306,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.pages = pages_changed_by(command);
     c->u.change.locks_no_page = write_locks_no_page(c, &worker_self()->look);
     c->u.change.look_again = has_to_look_again(command);
+    c->u.change.may_be_running = command->op == FS_SETATTR && (command->set & FS_SET_UNOPENED) &&
+                                 !c->u.change.is_resent && opening_may_be_running(f, command->ino);
     if (command->op == FS_CREATE || command->op == FS_TMPFILE)
         c->u.change.opener = opener_service(fuse, open_flags);
     c->fence.applies = true;
@@ -293,6 +323,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     if (sqlite_frames_collect(c, command))
         return;
+    held_change_prepare(c, command);
     if (c->u.change.look_again)
         command->flags = O_EXCL;
     if (c->u.change.pages == CHANGE_WRITES_DIRECT || c->u.change.pages == CHANGE_WRITES_CACHED)
@@ -327,7 +358,8 @@ static void answer_entry(struct call *c, const struct fs_outcome *outcome)
 {
     if (S_ISDIR(outcome->attr.mode))
         kcache_on_mkdir(c->frontend->caches.names, outcome->attr.ino, clock_now_ns());
-    reply_entry(c->frontend, c->fuse, &outcome->attr, false, (struct lifetime){0});
+    reply_entry(c->frontend, c->fuse, &outcome->attr, false,
+                (struct lifetime){.is_forced = c->u.change.is_forced});
 }
 
 static void answer_create(struct call *c, const struct fs_outcome *outcome)
@@ -335,7 +367,7 @@ static void answer_create(struct call *c, const struct fs_outcome *outcome)
     if (c->frontend->config.is_relaxed)
         database_guard_on_entry(c->frontend, c->u.change.parent, c->name, outcome->attr.ino);
     reply_create(c->frontend, c->fuse, &outcome->attr, c->u.change.open_flags,
-                 c->u.change.opener);
+                 c->u.change.opener, c->u.change.is_forced);
 }
 
 static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
@@ -345,7 +377,7 @@ static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
     if (c->u.change.pages == CHANGE_TRUNCATES)
         refused_pages_on_truncate(c->frontend, outcome->attr.ino, c->fence.handle,
                                   outcome->attr.size);
-    reply_attr(c->fuse, &outcome->attr, 0, false);
+    reply_setattr(c->fuse, &outcome->attr);
 }
 
 static void answer_write(struct call *c, const struct fs_outcome *outcome)
@@ -523,7 +555,7 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     if (could_execute_twice(f) && !error_reaches_writer(fuse, size))
         f->config.backend.abandon(f->config.backend.context);
     if (file->lock_owner == 0 && !file->writepage)
-        pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
+        pages_on_fill(f->caches.pages, ino, PAGES_FROM_WRITE, size);
     else if (file->lock_owner && reply_if_stuck(fuse, ino, file, offset, size))
         return;
     if (file->writepage)

@@ -10,13 +10,13 @@
 #include "fs/fuse/access_times.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_cache.h"
-#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/locks/lost_databases.h"
 #include "fs/fuse/open_mode.h"
-#include "fs/fuse/ops/rights.h"
+#include "fs/fuse/ops/opening.h"
 #include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/refused_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/store/space.h"
 
@@ -72,6 +72,7 @@ static void on_forget(fuse_req_t fuse, fuse_ino_t node, uint64_t count)
         inode_refs_deny(f->config.inodes, ino);
     if (!inode_refs_holds(f->config.inodes, ino)) {
         pages_on_forget(f->caches.pages, ino);
+        doubts_on_forget(f->caches.doubts, ino);
         locked_end_retirement(f->locked, ino, last_handle);
     }
     fuse_reply_none(fuse);
@@ -88,10 +89,8 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
     /* tar --sparse does not read a file without blocks, even if a mapping has modified it. The
      * kernel must not cache the estimate, because a program that opens the file gets the exact
-     * number. After a truncation, the drop for that number would void the smaller size. */
-    if (found->has_hole &&
-        (pages_are_only_mapped(f->caches.pages, op->ino) ||
-         (has_dirty_pages(op) && pages_are_truncated(f->caches.pages, &found->u.attr)))) {
+     * number. */
+    if (found->has_hole && pages_are_only_mapped(f->caches.pages, op->ino)) {
         found->has_hole = false;
         found->u.attr.blocks = found->u.attr.blocks ? found->u.attr.blocks : 4096 / 512;
     } else if (found->error == 0) {
@@ -115,7 +114,6 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     op.has_attributes = true;
     op.is_for_read = file != NULL; /* the kernel names an open file only for its own purposes */
     op.through = file ? file->fh : 0;
-    op.arrived_ns = file ? clock_now_ns() : 0;
     op.is_statx = worker_self()->asked.statx;
     op.overdue = file ? OVERDUE_STALE_FOR_INIT : OVERDUE_STALE_FOR_MOUNT_POINT;
     sqlite_frames_serve(&op);
@@ -157,8 +155,6 @@ static void reply_opened(const struct read_op *op, const struct found *found)
     }
     struct fuse_file_info file =
         open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags), found->file_facts);
-    if (rights_have_just_changed(op->ino))
-        pages_on_new_permissions(f->caches.pages, op->ino);
     bool is_reader = !file.direct_io || (op->open_flags & O_ACCMODE) == O_RDONLY;
     if (is_reader && file.keep_cache && !op->is_stale)
         access_times_on_open(f, &found->u.attr, op->open_flags);
@@ -166,19 +162,21 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         close_file(f, op->ino, file.fh, op->open_flags);
 }
 
-/* Opens wait for nobody: the LOOKUP before them was as new as its moment, and READ, READDIR,
- * GETATTR after them are as new as theirs. Only an inode that is gone is refused here. */
+/* Changes of other hosts may have returned without this host, because the file was not open here. */
 static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     bool writes = (file->flags & O_ACCMODE) != O_RDONLY;
-    if (writes && has_fallen_back(fuse_req_userdata(fuse))) {
+    if (writes && has_fallen_back(fuse_req_userdata(fuse)))
         fuse_reply_err(fuse, EROFS);
-        return;
-    }
-    if (rights_deny_open(fuse, ino, file->flags)) {
-        fuse_reply_err(fuse, EACCES);
-        return;
-    }
+    else
+        opening_serve(&(struct read_op){look_at_opened, reply_opened, fuse, .what = "open", .ino = ino,
+                                        .open_flags = file->flags, .accepts_local = true,
+                                        .is_open = true});
+}
+
+/* It waits for nobody, because each READDIR is as new as its moment. */
+static void on_opendir(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
+{
     read_op_serve(&(struct read_op){look_at_opened, reply_opened, fuse, .what = "open", .ino = ino,
                                     .open_flags = file->flags, .accepts_local = true});
 }
@@ -217,7 +215,8 @@ static bool could_leave_zeros(const struct read_op *op, uint64_t size)
 {
     bool was_truncated_during_fetch = size < op->offset + op->size && size < op->size_before_fetch;
     /* An empty reply would set the size to its offset, and void the reply that has the true end. */
-    bool is_ahead_of_end = size < op->offset && op->size > (size_t)sysconf(_SC_PAGESIZE);
+    bool is_ahead_of_end = (size < op->offset || (op->has_wrong_size && size < op->offset + op->size)) &&
+                           op->size > (size_t)sysconf(_SC_PAGESIZE);
     return !op->handle && (was_truncated_during_fetch || is_ahead_of_end);
 }
 
@@ -231,11 +230,22 @@ static void send_data(fuse_req_t fuse, const struct iovec *pieces, int count)
         fuse_reply_iov(fuse, pieces, count);
 }
 
+static void repeat_measured(struct call *c, const struct fs_outcome *)
+{
+    if (call_claim(c))
+        read_op_repeat(&c->u.read);
+    call_unref(c);
+}
+
 static void reply_data(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct iovec *pieces = found->u.data.pieces;
     uint64_t end = op->offset + op->size, size = found->u.data.attr.size;
+    if (!op->handle && size < end && settle_doubts_end(op, size)) {
+        settle_end(op, repeat_measured);
+        return;
+    }
     if (could_leave_zeros(op, size)) {
         fuse_reply_err(op->fuse, EINTR);
         return;
@@ -259,13 +269,10 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         return;
     }
     if (!is_direct)
-        pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
+        pages_on_fill(f->caches.pages, ino,
+                      (file->flags & O_ACCMODE) == O_RDWR ? PAGES_FROM_FAULT : PAGES_FROM_READ, size);
     else if (reply_if_stuck(fuse, ino, file, offset, size))
         return;
-    if (!is_direct)
-        pages_on_read_request(f->caches.pages, ino);
-    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR)
-        pages_on_fault(f->caches.pages, ino, size);
     sqlite_frames_serve(&(struct read_op){
         look_at_data,
         reply_data,
@@ -372,7 +379,7 @@ void frontend_read_ops(struct fuse_lowlevel_ops *ops)
     ops->forget = on_forget;
     ops->getattr = on_getattr;
     ops->open = on_open;
-    ops->opendir = on_open;
+    ops->opendir = on_opendir;
     ops->readlink = on_readlink;
     ops->read = on_read;
     ops->lseek = on_lseek;

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/store/read/claim_query.h"
 
@@ -43,7 +44,7 @@ static int list_entry(void *context, const struct store_dirent *d)
     struct fuse_entry_param entry = {.attr = {.st_ino = d->ino, .st_mode = d->mode}};
     struct fs_attr attr;
     if (l->op->plus && has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
-        !pages_need_notification(f->caches.pages, &attr)) { /* a LOOKUP sends it first */
+        settle_permits_listing(f, &attr)) {
         struct lifetime lifetime =
             frontend_cache_entry(l->op, found->timeout_ns, d->name, d->name_size, &attr);
         entry = attr_to_entry(&attr, lifetime);
@@ -69,13 +70,14 @@ static void look_at_entries(const struct read_op *op, struct store_reader *reade
     found->offers = l.offers = (struct kcache_grant *)(l.children + child_room);
     found->u.view.bytes = l.offers + child_room;
     found->u.view.size = 0;
+    found->u.view.slot = store_read_slot(reader);
     found->life.name_ns = found->timeout_ns; /* some entries may have a timeout */
     found->error = store_readdir(reader, op->ino, op->offset, list_entry, &l);
 }
 
 /* Counts the inodes of the reply before it is sent, and then sends it. If memory is exhausted, an
  * entry is sent without its inode. The entries are aligned to 8 bytes. 0 or -errno. */
-static int reply_plus(struct frontend *f, fuse_req_t fuse, char *bytes, size_t size)
+static int reply_plus(struct frontend *f, fuse_req_t fuse, char *bytes, size_t size, uint64_t slot)
 {
     struct fuse_direntplus *e;
     for (size_t at = 0; at < size; at += FUSE_DIRENTPLUS_SIZE(e)) {
@@ -83,8 +85,10 @@ static int reply_plus(struct frontend *f, fuse_req_t fuse, char *bytes, size_t s
         struct fuse_entry_out *out = &e->entry_out;
         if (out->nodeid != 0 && inode_refs_get(f->config.inodes, f->mount, out->nodeid) < 0)
             out->nodeid = 0;
-        if (out->nodeid != 0)
-            out->nodeid = inode_refs_node(f->config.inodes, out->nodeid);
+        if (out->nodeid == 0)
+            continue;
+        doubts_on_entry(f->caches.doubts, out->nodeid, slot);
+        out->nodeid = inode_refs_node(f->config.inodes, out->nodeid);
     }
     int rc = fuse_reply_buf(fuse, bytes, size);
     /* If the reply did not reach the kernel, the kernel holds none of its inodes. */
@@ -119,7 +123,7 @@ static void reply_listing(const struct read_op *op, const struct found *found)
     }
     if (!op->plus)
         fuse_reply_buf(op->fuse, bytes, size);
-    else if (reply_plus(f, op->fuse, bytes, size) < 0)
+    else if (reply_plus(f, op->fuse, bytes, size, found->u.view.slot) < 0)
         return;
     if (op->offset == 0 && found->timeout_ns > 0)
         kcache_on_listed(f->caches.names, op->ino, clock_now_ns());

@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/sqlite/format.h"
@@ -53,7 +53,7 @@ void relaxed_note_name(struct frontend *f, const struct fs_command *command)
 /* The kernel may have cached the refused data. */
 uint64_t frontend_on_refused(struct frontend *f, uint64_t ino)
 {
-    drop_soon(f, &(struct fs_change){.ino = ino, .slot = UINT64_MAX});
+    settle_soon(f, ino);
     uint64_t last_handle = atomic_load(f->handles);
     bool may_be_open =
         open_files_have(f->open_files, ino, USE_WRITE) || open_files_are_incomplete(f->open_files);

@@ -12,7 +12,7 @@
 #include "fs/fuse/system/caller.h"
 
 enum { GID_NOGROUP = 65534 };
-enum { RECHECK_S = 10 }; /* how long the kernel is assumed to miss a change of permissions */
+enum { RECHECK_S = 10 }; /* how long a call may take from the kernel's check to its request */
 
 /* Inodes whose permissions another host has changed: the number, then 16 bits of the time in s. */
 static _Atomic uint64_t changed[4096];
@@ -23,7 +23,7 @@ void rights_on_change(uint64_t ino)
                  ino << 16 | (uint16_t)(clock_now_ns() / NS_PER_S));
 }
 
-bool rights_have_just_changed(uint64_t ino)
+static bool have_just_changed(uint64_t ino)
 {
     uint64_t entry = atomic_load(&changed[ino % ARRAY_COUNT(changed)]);
     return entry >> 16 == ino && (uint16_t)(clock_now_ns() / NS_PER_S - entry) <= RECHECK_S;
@@ -160,8 +160,7 @@ static void attach_owner(fuse_req_t fuse, struct fs_command *c)
     if (is_privileged || uid == UID_UNKNOWN)
         return;
     if (uid != look_attr(&worker_self()->look, c->ino, NULL, 0).uid &&
-        !((rights_have_just_changed(c->ino) ||
-           caller_uses_descriptor(fuse_req_ctx(fuse)->pid, c->ino)) &&
+        !((have_just_changed(c->ino) || caller_uses_descriptor(fuse_req_ctx(fuse)->pid, c->ino)) &&
           is_kernels_uid(fuse, uid)))
         return;
     c->uid = uid;
@@ -227,34 +226,4 @@ void rights_attach(fuse_req_t fuse, struct fs_command *c)
         attach_groups(fuse, c, is_chown);
     if (c->gid == FS_GID_RESTORE || c->op == FS_SNAPSHOT_COPY)
         attach_restore_group(fuse, c);
-}
-
-/* ---- OPEN ---- */
-
-/* The kernel discards an attribute reply that races with another, and then checks the old mode. */
-bool rights_deny_open(fuse_req_t fuse, uint64_t ino, int flags)
-{
-    struct look *look = &worker_self()->look;
-    if (!rights_have_just_changed(ino) || look_begin(look) < 0)
-        return false;
-    uint32_t wanted =
-        ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | ((flags & O_ACCMODE) != O_RDONLY ? W_OK : 0);
-    wanted = flags & OPEN_TO_EXECUTE ? X_OK : wanted;
-    const uint64_t overrides =
-        PRIVILEGE(CAP_DAC_OVERRIDE) | (wanted == R_OK ? PRIVILEGE(CAP_DAC_READ_SEARCH) : 0);
-    struct fs_attr attr;
-    const void *acl = NULL;
-    size_t size = 0;
-    int rc = store_getxattr(look->both, ino, ACL_ACCESS_NAME, &acl, &size);
-    struct caller caller = {.user.uid = UID_UNKNOWN};
-    if ((rc == -ENODATA || (rc == 0 && acl_is_valid(acl, size))) &&
-        store_getattr(look->both, ino, &attr) == 0 &&
-        (size > 0 || (attr.mode & attr.mode >> 3 & attr.mode >> 6 & wanted) != wanted))
-        caller = caller_credentials(fuse_req_ctx(fuse)->pid);
-    uint32_t uid = caller.user.uid;
-    bool denies = uid != UID_UNKNOWN && !(caller.capabilities & overrides) &&
-                  !acl_permits(acl, size, &attr, &caller.user, wanted);
-    look_end(look);
-    free(caller.user.groups);
-    return denies && (has_uid(fuse) ? fuse_req_ctx(fuse)->uid == uid : is_kernels_uid(fuse, uid));
 }

@@ -1,8 +1,8 @@
 /* fs/fuse/ops/rights.h: permission checks that the kernel's own check cannot make exact.
  *
- * The kernel checks each call against its cached attributes, and another host may have changed
- * them. A change therefore carries the caller's uid and groups to be checked again at apply, and
- * OPEN is checked again here.
+ * The kernel checks a call when it begins, and another host may change the permissions before it
+ * takes effect. A change therefore carries the caller's uid and groups to be checked again at
+ * apply.
  *
  * From Linux 6.12 on, a request has a uid only if it creates an inode, so credentials come from
  * /proc. These are not the ones that the kernel used if the mount has mapped ids, or if overlayfs
@@ -31,9 +31,5 @@ void rights_attach(fuse_req_t fuse, struct fs_command *command);
 
 /* Another host has changed the permissions, owner or group of @ino. Any thread. */
 void rights_on_change(uint64_t ino);
-/* That happened so recently that the kernel may not know of it. Any thread. */
-bool rights_have_just_changed(uint64_t ino);
-/* The kernel has permitted an open with @flags by permissions that @ino no longer has. */
-bool rights_deny_open(fuse_req_t fuse, uint64_t ino, int flags);
 
 #endif

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/dropper.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
 
@@ -100,14 +100,13 @@ void shared_pages_submit(struct call *c)
         submit_listed(c);
 }
 
-bool shared_pages_inherit(struct call *c)
+void shared_pages_inherit(struct call *c)
 {
     if (c->u.change.pages != CHANGE_WRITES_DIRECT && c->u.change.pages != CHANGE_ZEROES)
-        return false;
+        return;
     bool continues = list_change(c, true);
     ASSERT(continues);
     copy_if_cached(c);
-    return true;
 }
 
 void shared_pages_end(struct call *c)

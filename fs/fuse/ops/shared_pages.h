@@ -1,7 +1,7 @@
 /* fs/fuse/ops/shared_pages.h: lets a shared mapping and other calls change the same page.
  *
  * This module lists the requests in fs/fuse/tables/overlaps.h, which has the rules, and continues
- * those that had to wait. fs/fuse/frontend_pages.h reports their success and drops the pages. */
+ * those that had to wait. fs/fuse/held_changes.h reports their success and drops the pages. */
 #ifndef FS_FUSE_OPS_SHARED_PAGES_H
 #define FS_FUSE_OPS_SHARED_PAGES_H
 
@@ -11,9 +11,9 @@
 
 /* Submits the encoded change @c, now or after the changes that it must follow. */
 void shared_pages_submit(struct call *c);
-/* The previous daemon has left the outcome of the resent change @c. Returns true if @c is listed,
- * and must be passed to hold_change(). */
-bool shared_pages_inherit(struct call *c);
+/* The previous daemon has left the outcome of the resent change @c. Pass it to hold_change() next.
+ */
+void shared_pages_inherit(struct call *c);
 /* The change @c has failed, or is about to get its reply. */
 void shared_pages_end(struct call *c);
 /* All resent requests have arrived. Call this before the node is told so. */

@@ -29,7 +29,7 @@
 #include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/shared_pages.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/settle.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
@@ -65,7 +65,7 @@ static void frontend_free(struct frontend *f)
         fuse_session_destroy(f->session);
     lookups_free(f->caches.lookups);
     kcache_free(f->caches.names);
-    pages_free(f->caches.pages);
+    settle_deinit(f);
     access_times_deinit(f);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
@@ -170,21 +170,11 @@ static int worker_start(struct frontend *f, struct worker *w)
     return rc;
 }
 
-/* The notice of a sweep reaches only the node ID that equals the inode number. */
-static bool sweep_inode(void *context, uint64_t ino)
-{
-    struct frontend *f = context;
-    bool must_drop = sweep_must_drop(f, ino);
-    if (must_drop && inode_refs_node(f->config.inodes, ino) != ino)
-        kernel_drop_pages(&f->inodes, ino, 0, 0);
-    return must_drop;
-}
-
 static void *notify_main(void *context)
 {
     struct frontend *f = context;
     frontend_thread_leave_files(f);
-    notify_run(f->inodes.notify, f->session, sweep_inode, f);
+    notify_run(f->inodes.notify, f->session);
     frontend_thread_ends(f);
     return NULL;
 }
@@ -290,9 +280,6 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->caches.renamed_dirs.kernel = &f->inodes;
     pthread_mutex_init(&f->caches.renamed_dirs.lock, NULL);
     f->caches.names = kcache_new();
-    f->caches.pages = pages_new(config->resumes);
-    if (f->caches.pages && config->truncations)
-        pages_share_truncations(f->caches.pages, config->truncations);
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
     stream_files_init(&f->stream_files, config->is_buffered);
@@ -301,8 +288,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     overlaps_init(&f->caches.overlaps, config->resumes);
     f->caches.dropper.await_queue = shared_pages_await_queue;
 
-    bool has_all = f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&
-                   f->caches.pages && f->locked && f->inodes.notify && f->caches.dropper.pool &&
+    bool has_all = settle_init(f) && f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&
+                   f->locked && f->inodes.notify && f->caches.dropper.pool &&
                    f->sqlite.frames;
     has_all &= lost_pages_init(&f->lost_pages, config->lost_pages, config->resumes) == 0;
     int rc = has_all ? 0 : -ENOMEM;
@@ -365,7 +352,7 @@ static bool end_threads(struct frontend *f)
 
 bool frontend_has_news(const struct frontend *f)
 {
-    return pages_are_queued(f->caches.pages) || notify_is_busy(f->inodes.notify);
+    return doubts_are_active(f->caches.doubts) || notify_is_busy(f->inodes.notify);
 }
 
 bool frontend_has_ended(const struct frontend *f)
@@ -470,14 +457,18 @@ void frontend_before_foreign_change(struct frontend *f, const struct fs_change *
         inode_refs_moved(f->config.inodes, change->ino, change->parent);
         return;
     }
-    pages_before_change(f->caches.pages, change->ino);
+    settle_on_change(f, change, false);
+    if (change->kind == FS_RIGHTS_SET) {
+        rights_on_change(change->ino);
+        return;
+    }
     /* Also if the kernel does not hold it: a reply with the old size may be under way. */
     doubted_sizes_add(&f->doubted_sizes, change->ino);
 }
 
 void frontend_before_install(struct frontend *f)
 {
-    pages_before_install(f->caches.pages);
+    settle_all(f, false);
     doubted_sizes_set_limit(&f->doubted_sizes, UINT64_MAX);
 }
 
@@ -498,13 +489,13 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
             renamed_dirs_add(&f->caches.renamed_dirs, change);
         return;
     case FS_RIGHTS_SET:
-        if (is_foreign)
-            rights_on_change(change->ino);
-        return;
-    case FS_MTIME_SET:
     case FS_DATA:
-        if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
-            drop_soon(f, change);
+        if (is_foreign)
+            settle_on_change(f, change, true);
+        return;
+    case FS_MTIME_SET: /* the kernel would take its cached listing for current */
+        if (is_foreign && S_ISDIR(change->attr.mode) && inode_refs_holds(f->config.inodes, change->ino))
+            (void)notify_inode(f->inodes.notify, inode_refs_node(f->config.inodes, change->ino));
         return;
     case FS_ORPHANED:
         lost_databases_on_orphaned(f, change->ino);
@@ -538,7 +529,8 @@ void frontend_on_installed(struct frontend *f)
     atomic_fetch_add(&f->caches.installs,
                      1); /* before the list, which a sweep may not have filled yet */
     kcache_block_all(f->caches.names, clock_now_ns()); /* which names are others nobody tells */
-    pages_on_installed(f->caches.pages);
+    settle_all(f, true);
+    doubts_on_announced(f->caches.doubts, store_applied(f->config.store));
     locks_on_installed(f);
     append_on_installed(f);
     uint64_t *inos;
@@ -548,10 +540,9 @@ void frontend_on_installed(struct frontend *f)
         return;
     }
     for (size_t i = 0; i < count; i++)
-        if (notify_inode(f->inodes.notify, inos[i]) < 0)
+        if (notify_inode(f->inodes.notify, inode_refs_node(f->config.inodes, inos[i])) < 0)
             log_event(LOG_WARN, "event=notice_dropped ino=%lu", inos[i]);
     free(inos);
-    atomic_fetch_add(&f->caches.ended_sweeps, 1);
 }
 
 void frontend_tick(struct frontend *f, uint64_t now_ns)
@@ -561,7 +552,6 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
         frontend_recall(f);
     f->caches.last_tick_ns = now_ns;
     frontend_cache_wake(f);
-    sweep_tick(f);
     fallback_tick(f, now_ns);
     overdue_tick(f, now_ns);
     if (f->config.timeo_ns > 0)

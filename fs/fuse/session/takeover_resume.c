@@ -9,7 +9,6 @@
 
 #include "base/log.h"
 #include "fs/fuse/frontend_device.h"
-#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/frontend_lock.h"
 #include "fs/fuse/ops/shared_pages.h"
 #include "fs/fuse/session/dispatch.h"
@@ -52,8 +51,6 @@ static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages,
         rc = inode_refs_suppose(f->config.inodes, inos[i]);
         if (rc < 0)
             return rc;
-        /* No probe can be omitted, because a FORGET may have preceded the supposition. */
-        (void)pages_on_sweep(f->caches.pages, inos[i], PAGES_PROBE);
         if (!kernel_holds(&f->inodes, inos[i]))
             inode_refs_deny(f->config.inodes, inos[i]);
         else if (drops_pages && notify_inode(f->inodes.notify, inos[i]) < 0)
@@ -84,7 +81,6 @@ static int probe_all(struct frontend *f, uint64_t *probed)
  * and the timeout of one of its replies may have started late. */
 static int probe_inherited(struct frontend *f, uint64_t *probed)
 {
-    sweep_await_quiet(f);
     for (size_t shard = 0; shard < INODE_REFS_SHARDS; shard++) {
         uint64_t *inos;
         size_t count;
@@ -92,7 +88,7 @@ static int probe_inherited(struct frontend *f, uint64_t *probed)
         if (rc < 0)
             return rc;
         for (size_t i = 0; i < count && !atomic_load(&f->stopping); i++, ++*probed)
-            if (sweep_must_probe(f, inos[i]) && !kernel_holds(&f->inodes, inos[i]))
+            if (!kernel_holds(&f->inodes, inos[i]))
                 inode_refs_deny(f->config.inodes, inos[i]);
         free(inos);
     }
@@ -110,14 +106,11 @@ static void *sweep_main(void *context)
     int rc = has_list ? inode_refs_suppose(refs, FS_ROOT_INO) : probe_all(f, &probed);
     if (rc == 0 && !atomic_load(&f->stopping)) {
         inode_refs_counted(refs);
-        pages_on_swept(f->caches.pages, refs);
         atomic_store(&f->caches.may_grant, true);
         log_event(LOG_INFO, "event=caching_resumed probed=%lu", probed);
     }
     if (rc == 0 && has_list)
         rc = probe_inherited(f, &probed);
-    atomic_fetch_add(&f->caches.ended_sweeps, 1);
-    sweep_tick(f);
     if (rc < 0) /* some inodes then count as held, and orphans stay until unmount */
         log_event(LOG_WARN, "event=sweep_failed error=%d", rc);
     log_event(LOG_INFO, "event=swept inodes=%lu probed=%lu", inode_refs_count(refs), probed);
@@ -130,6 +123,7 @@ static void on_current(struct request *request, int error, struct store_reader *
 {
     (void)reader;
     struct frontend *f = container_of(request, struct frontend, first);
+    atomic_store(&f->caches.dropper.is_current, true);
     if (error == 0)
         (void)frontend_thread_start(f, sweep_main);
     frontend_unref(f);

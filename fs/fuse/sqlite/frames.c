@@ -6,7 +6,6 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 
 struct sqlite_frames *sqlite_frames_new(const struct frontend_config *config,
@@ -117,12 +116,12 @@ static struct transaction *end_send(struct sqlite_frames *s, const struct call *
 }
 
 /* The kernel has raised its size with each reply, but may since have cached the old data. */
-static void update_pages(const struct call *send, const struct fs_attr *attr)
+static void update_pages(const struct call *send)
 {
-    struct frontend *f = send->frontend;
-    if (send->u.change.offset + send->u.change.size == attr->size)
-        pages_on_raised(f->caches.pages, attr, send->epoch);
-    drop_soon(f, &(struct fs_change){.ino = send->u.change.ino, .slot = UINT64_MAX, .attr = *attr});
+    const struct caches *caches = &send->frontend->caches;
+    uint64_t ino = send->u.change.ino, from = send->u.change.offset;
+    if (pages_exist(caches->pages, ino))
+        doubts_add(caches->doubts, ino, (struct doubt){.from = from, .to = UINT64_MAX}, 0);
 }
 
 static void on_sent(struct request *request, int failure, const struct fs_outcome *outcome)
@@ -135,7 +134,7 @@ static void on_sent(struct request *request, int failure, const struct fs_outcom
     if (error)
         doubted_sizes_add(&f->doubted_sizes, send->u.change.ino);
     else
-        update_pages(send, &outcome->attr);
+        update_pages(send);
     struct call *waiters;
     struct transaction *t = end_send(f->sqlite.frames, send, error, &waiters);
     for (struct call *c; (c = waiters);) {
@@ -167,7 +166,6 @@ static struct call *new_send(struct frontend *f, const struct sqlite_buffer *b,
     *send = (struct call){
         .request = request,
         .frontend = f,
-        .epoch = pages_epoch(f->caches.pages),
         .refs = 1,
         .fence = {.handle = b->handle, .service = b->service, .is_named = true},
         .u.change = {.ino = b->wal, .offset = b->offset, .size = b->size},

@@ -160,7 +160,8 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
     bool is_permitted = calls_permit(f, ino, lock, &admitted) && store_permits(f, ino, &survey);
     if (is_write_lock(lock) && survey.open_lock.handle) /* for a replicated grant too */
         find_wal(fuse, ino, &survey.open_lock);
-    if (!is_permitted || pages_need_refresh(f->caches.pages, ino) || !take(f, ino, lock, admitted))
+    if (!is_permitted || doubts_find(f->caches.doubts, ino, nullptr) ||
+        !take(f, ino, lock, admitted))
         return false;
     if (is_write_lock(lock))
         begin_transaction(f, ino, &survey.open_lock);

@@ -298,7 +298,39 @@ void open_files_on_reply(struct open_files *t, const struct iovec *reply, int co
     t->pending_count--;
 }
 
+void open_files_on_created(struct open_files *t, uint64_t request, uint64_t ino)
+{
+    struct open_file *file;
+    LOCK_UNTIL_RETURN(t);
+    HASH_FIND(hh, t->pending, &request, sizeof request, file);
+    if (!file)
+        return;
+    struct open_file fields = *file;
+    fields.key.ino = ino;
+    end_use(t, &t->pending, file);
+    file = begin_use(t, &fields);
+    HASH_ADD(hh, t->pending, request, sizeof file->request, file);
+}
+
 /* ---- queries ---- */
+
+bool open_files_is_open(struct open_files *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    return find_inode(t, ino) != NULL;
+}
+
+size_t open_files_list(struct open_files *t, uint64_t *inos, size_t room)
+{
+    size_t count = 0;
+    LOCK_UNTIL_RETURN(t);
+    if (HASH_COUNT(t->inodes) > room)
+        return HASH_COUNT(t->inodes);
+    for (const struct open_inode *inode = t->inodes; inode; inode = inode->hh.next)
+        if (inode->ino != 0 && !(inode->ino & NODE_SNAPSHOT))
+            inos[count++] = inode->ino;
+    return count;
+}
 
 bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use)
 {

@@ -49,6 +49,12 @@ void open_files_on_request(struct open_files *t, const struct fuse_in_header *in
 /* Call it before each reply is written. */
 void open_files_on_reply(struct open_files *t, const struct iovec *reply, int count);
 
+/* The CREATE with the ID @request will open @ino, which counts as open from now on. */
+void open_files_on_created(struct open_files *t, uint64_t request, uint64_t ino);
+
+bool open_files_is_open(struct open_files *t, uint64_t ino);
+/* Lists the open inodes and returns their number. If that exceeds @room, it lists none. */
+size_t open_files_list(struct open_files *t, uint64_t *inos, size_t room);
 bool open_files_have(struct open_files *t, uint64_t ino, enum open_use use);
 bool open_files_is_reader(struct open_files *t, uint64_t ino, uint64_t handle);
 bool open_files_have_reader(struct open_files *t, uint64_t ino);

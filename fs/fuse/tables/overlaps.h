@@ -98,6 +98,12 @@ struct overlap *overlaps_remove(struct overlaps *t, struct overlap *o);
  * have received its bytes, and would need them again if it were resent. Repeat the call then. */
 bool overlaps_on_dropped(struct overlaps *t, struct overlap *o);
 
+/* A request for @ino may be listed. */
+static inline bool overlaps_may_have(const struct overlaps *t, uint64_t ino)
+{
+    return t->counts[ino % OVERLAP_BUCKETS] > 0;
+}
+
 /* Get this number before the data of a fill is read. */
 uint64_t overlaps_serial(const struct overlaps *t);
 /* The data of @fill, which is not listed, is about to be sent. False: do not send it. Add @fill,

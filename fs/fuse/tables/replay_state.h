@@ -70,10 +70,6 @@ struct replay_state {
     struct missing_names *missing;  /* fs/fuse/inotify/eviction.h; NULL without a replay thread */
     int wake_fd;                    /* an eventfd of the replay thread; -1 without that thread */
     atomic_bool has_news;           /* slots were applied since replay_clear_news() */
-    /* The SETATTR reply that the kernel may not have applied yet; `ino` 0: none. */
-    struct {
-        _Atomic uint64_t ino, slot, until_ns;
-    } setting;
     /* The file that the replayer may have open for writing; `ino` 0: none. */
     struct {
         _Atomic uint64_t ino, until_ns;
@@ -87,15 +83,6 @@ static inline void replay_state_wake(struct replay_state *s)
     if (s->wake_fd >= 0)
         (void)eventfd_write(s->wake_fd, 1);
     pthread_mutex_unlock(&s->lock);
-}
-
-/* The kernel applies a SETATTR reply even after a newer reply, which would lower the file's size.
- * Returns true if a reply with @attr must therefore be postponed. */
-static inline bool replay_state_postpones(struct replay_state *s, const struct fs_attr *attr)
-{
-    return atomic_load(&s->setting.ino) == attr->ino &&
-           atomic_load(&s->setting.slot) != attr->slot &&
-           clock_now_ns() < atomic_load(&s->setting.until_ns);
 }
 
 /* execve() and F_SETLEASE fail while the replayer has their file open. Returns true if the reply to

@@ -54,7 +54,7 @@ struct takeover_init {
     uint8_t asked[KEPT_INIT_MAX], told[KEPT_INIT_MAX];
 };
 
-/* The outcome of a change whose reply may not have been sent (fs/fuse/frontend_pages.h). */
+/* The outcome of a change whose reply may not have been sent (fs/fuse/held_changes.h). */
 struct takeover_held {
     _Atomic uint64_t call; /* 0: the outcome is incomplete */
     struct fs_outcome outcome;

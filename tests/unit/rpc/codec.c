@@ -166,6 +166,7 @@ Test(codec, a_message_can_end_anywhere_after_its_required_fields)
         {WIRE_JOINED, 3, 7},       {WIRE_TRACE, 13, 14},
         {WIRE_HOST, 3, 15},        {WIRE_PROGRESS, 6, 7},
         {WIRE_PROOFS, 1, 2},       {WIRE_HOST_KEYS, 6, 6},
+        {WIRE_FILES, 9, 9},
     };
     struct wire_samples *s = wire_samples_new(3, 1, 15);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++)

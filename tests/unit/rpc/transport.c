@@ -172,7 +172,7 @@ Test(transport, every_message_reaches_every_other_member)
             kind != PEER_TRACE && kind != PEER_REPORT_GET && kind != PEER_REPORT &&
             kind != PEER_HOST && kind != PEER_HANDOVER && kind != PEER_DIFF_GET &&
             kind != PEER_CHUNK_GET && kind != PEER_CHUNK && kind != PEER_STUBS_GET &&
-            kind != PEER_HOST_KEYS)
+            kind != PEER_HOST_KEYS && kind != PEER_FILES)
             continue;
         expected = &s->messages[i];
         for (uint32_t from = 0; from < 3; from++) {

@@ -13,7 +13,7 @@ Test(urgent, includes_the_messages_for_elections_and_leases)
         MESSAGE_RELEASE,     MESSAGE_LEASE_ASK,   MESSAGE_FETCH,
         MESSAGE_LEASE_GRANT, MESSAGE_LEASE_ACK,   WIRE_STATUS,
         WIRE_ALIVE,          WIRE_KEYS,           MESSAGE_HELD,
-        WIRE_HOST_KEYS,
+        WIRE_HOST_KEYS,      WIRE_FILES,
     };
     struct wire_samples *s = wire_samples_new(ENTRIES_MAX, 1, 1);
     for (size_t i = 0; i < ARRAY_COUNT(samples); i++)

@@ -1,0 +1,1 @@
+paxfs_module(fs_exchange LINKS base)
