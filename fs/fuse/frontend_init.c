@@ -67,6 +67,7 @@ static struct fuse_init_out negotiate(struct kernel_features *k, struct fuse_ini
     struct utsname system;
     k->guards_uring =
         uname(&system) < 0 || uring_probe_needs_guard(k->uring_probe, system.release, in.minor);
+    k->guards_o_direct = k->guards_uring || !uring_probe_is_recent(system.release, in.minor);
     k->can_repeat = offered & INIT_HAS_RESEND;
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
     k->copies_writeback = in.minor < MINOR_AWAITS_WRITEBACK;

@@ -36,6 +36,7 @@ struct kernel_features {
     bool unlocks_written;  /* whole pages are not locked during a cached WRITE (Linux 5.13) */
     bool copies_writeback; /* a drop does not wait for a writeback in progress (before 6.16) */
     bool guards_uring;     /* fs/fuse/system/io_uring.h applies */
+    bool guards_o_direct;  /* it applies to reads with O_DIRECT */
 };
 
 /* Records the features that @request offers, saves it and its reply for the next daemon, and writes

@@ -222,24 +222,6 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
     uring_on_release(&f->uring_guard, handle);
 }
 
-bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
-                    size_t size)
-{
-    struct frontend *f = fuse_req_userdata(fuse);
-    struct direct_io io = {.handle = file->fh,
-                           .ino = ino,
-                           .offset = (uint64_t)offset,
-                           .size = size,
-                           .thread = fuse_req_ctx(fuse)->pid,
-                           .flags = file->flags,
-                           .is_read = worker_self()->opcode == FUSE_READ};
-    enum uring_verdict verdict =
-        f->kernel.guards_uring ? uring_check(&f->uring_guard, &io) : URING_PROCEED;
-    if (verdict != URING_PROCEED)
-        fuse_reply_err(fuse, verdict == URING_AT_END ? EINTR : EOPNOTSUPP);
-    return verdict != URING_PROCEED;
-}
-
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
                   uint16_t opener)
 {

@@ -35,10 +35,6 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags);
  * names no process, so a fence recognizes it by its handle. */
 uint16_t opener_service(fuse_req_t fuse, int flags);
 uint64_t next_handle(const struct frontend *f, int flags);
-/* Replies to a direct READ or WRITE whose offset may be wrong (fs/fuse/system/io_uring.h). False:
- * the request is sound, and has no reply yet. */
-bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
-                    size_t size);
 
 /* The kernel may have got @ino from a previous daemon. */
 bool frontend_is_inherited(struct frontend *f, uint64_t ino);

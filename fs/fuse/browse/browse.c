@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/browse/browse_read.h"
+#include "fs/fuse/direct_request.h"
 #include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -76,12 +77,30 @@ static void note_use(struct frontend *f, uint32_t opcode, const void *body)
         snapshot_use_note(use, ((const struct fuse_release_in *)body)->fh, -1, clock_now_ns());
 }
 
+/* The descriptors of a file in the stale view share a handle, so its node ID stands for them.
+ * Returns true if the request has failed. */
+static bool guard_direct_descriptor(fuse_req_t fuse, uint32_t opcode, uint64_t node,
+                                    const void *body)
+{
+    struct frontend *f = fuse_req_userdata(fuse);
+    const struct fuse_read_in *in = body;
+    if (opcode == FUSE_RELEASE)
+        uring_on_release(&f->uring_guard, node);
+    if (opcode != FUSE_READ || !(in->read_flags & FUSE_READ_LOCKOWNER))
+        return false;
+    return direct_request_refuse(fuse, node & ~NODE_SNAPSHOT,
+                                 &(struct fuse_file_info){.fh = node, .flags = (int)in->flags},
+                                 (off_t)in->offset, in->size);
+}
+
 void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
 {
     const void *body = in + 1;
     uint32_t opcode = in->opcode;
     uint64_t node = in->nodeid;
     note_use(fuse_req_userdata(fuse), opcode, body);
+    if (browse_is_stale(node) && guard_direct_descriptor(fuse, opcode, node, body))
+        return;
     if (browse_read(fuse, opcode, node, body))
         return;
     bool is_lock = opcode == FUSE_GETLK || opcode == FUSE_SETLK || opcode == FUSE_SETLKW;

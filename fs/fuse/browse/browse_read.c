@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "fs/fuse/browse/browse_access.h"
 #include "fs/fuse/browse/browse_times.h"
+#include "fs/fuse/direct_request.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -365,6 +366,9 @@ static void reply(const struct read_op *op, const struct found *found)
         fuse_reply_lseek(op->fuse, found->u.offset);
         break;
     case FUSE_READ:
+        if (browse_is_stale(op->node))
+            direct_request_on_read(op, op->node, found->u.data.attr.size);
+        [[fallthrough]];
     case FUSE_READLINK:
         fuse_reply_iov(op->fuse, found->u.data.pieces, found->u.data.count);
         break;
@@ -396,6 +400,7 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
     case FUSE_READDIRPLUS:
         op.plus = opcode == FUSE_READDIRPLUS;
         op.handle = range->fh;
+        op.open_flags = (int)range->flags & O_DIRECT;
         op.offset = range->offset;
         op.size = range->size < WRITE_SIZE_MAX ? range->size : WRITE_SIZE_MAX;
         break;

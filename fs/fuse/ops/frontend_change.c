@@ -21,6 +21,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/buffered.h"
+#include "fs/fuse/direct_request.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/pid_files.h"
 #include "fs/fuse/locks/pid_locks.h"
@@ -524,7 +525,7 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         f->config.backend.abandon(f->config.backend.context);
     if (file->lock_owner == 0 && !file->writepage)
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
-    else if (file->lock_owner && reply_if_stuck(fuse, ino, file, offset, size))
+    else if (file->lock_owner && direct_request_refuse(fuse, ino, file, offset, size))
         return;
     if (file->writepage)
         command.flags |= FS_WRITE_MAPPED;

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "fs/fuse/ops/node_ids.h"
 #include "fs/fuse/access_times.h"
+#include "fs/fuse/direct_request.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pages.h"
@@ -235,13 +236,13 @@ static void reply_data(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct iovec *pieces = found->u.data.pieces;
-    uint64_t end = op->offset + op->size, size = found->u.data.attr.size;
+    uint64_t size = found->u.data.attr.size;
     if (could_leave_zeros(op, size)) {
         fuse_reply_err(op->fuse, EINTR);
         return;
     }
-    if (f->kernel.guards_uring && op->handle && size > op->offset && size < end)
-        uring_on_short_read(&f->uring_guard, op->handle, op->offset, end - size);
+    if (op->handle)
+        direct_request_on_read(op, op->handle, size);
     if (!op->is_stale && !(op->open_flags & O_NOATIME))
         access_times_on_read(f, &found->u.data.attr);
     if (!shared_pages_hold_read(op, pieces, found->u.data.count))
@@ -260,7 +261,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
     }
     if (!is_direct)
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
-    else if (reply_if_stuck(fuse, ino, file, offset, size))
+    else if (direct_request_refuse(fuse, ino, file, offset, size))
         return;
     if (!is_direct)
         pages_on_read_request(f->caches.pages, ino);

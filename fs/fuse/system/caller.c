@@ -489,6 +489,17 @@ bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
     return true;
 }
 
+bool caller_position(pid_t thread, int fd, uint64_t ino, uint64_t *position)
+{
+    char name[32], text[STATUS_SIZE_MAX];
+    if (!link_begins_with(thread, (unsigned long)fd, "/")) /* see matches() */
+        return false;
+    snprintf(name, sizeof(name), "fdinfo/%d", fd);
+    read_text(thread, name, text);
+    *position = number_after(text, "pos:", 10);
+    return number_after(text, "\nino:", 10) == ino;
+}
+
 bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset, _Atomic long *hint)
 {
     struct search s = {.ino = ino, .offset = offset, .access_mode = flags & O_ACCMODE};

@@ -96,6 +96,8 @@ enum caller_io caller_io_kind(pid_t thread, uint64_t *offset);
 /* The operation in which @thread has sent a SETATTR with a size. */
 enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };
 enum caller_resize caller_resize_kind(pid_t thread);
+/* Sets @position to that of the descriptor @fd. False unless its file has the inode number @ino. */
+bool caller_position(pid_t thread, int fd, uint64_t ino, uint64_t *position);
 /* A descriptor of @ino with the access mode of @flags is at the position @offset, or none was
  * found. Tries the descriptor *@hint first, and sets it to the descriptor that matches. */
 bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset, _Atomic long *hint);

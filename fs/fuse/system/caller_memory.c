@@ -10,6 +10,7 @@
 
 #include <utlist.h>
 
+#include "base/assert.h"
 #include "base/limits.h"
 #include "base/privileges.h"
 #include "base/wait.h"
@@ -23,9 +24,9 @@ enum { SLEEPING_CHECKS_MAX = 4, ABANDONED_MAX = 256, STATUS_HEAD_SIZE = 256 };
  * needs one. Only an abandoned reader ends, and frees this. */
 struct memory_read {
     pid_t thread;
-    uint64_t address;
+    void (*examine)(pid_t thread, void *data);
     _Atomic pid_t reader;
-    char text[PATH_MAX];
+    alignas(uint64_t) char data[PATH_MAX];
 
     /* Under `lock`. */
     pthread_cond_t changed; /* signals a change of `has_ended` */
@@ -84,25 +85,33 @@ static bool is_anonymous_or_on_disk(char *fields)
     return major != 0 || (rest && strtoull(rest, NULL, 10) == 0);
 }
 
-/* Returns the number of bytes that are safe to read at the address of @r. */
-static uint64_t readable_size(const struct memory_read *r)
+/* Returns the number of bytes that are safe to read at @address. */
+static uint64_t readable_size(pid_t thread, uint64_t address)
 {
     char path[48], *line = NULL, *rest;
     size_t room = 0;
     uint64_t size = 0, end = 0;
-    snprintf(path, sizeof path, "/proc/%d/maps", (int)r->thread);
+    snprintf(path, sizeof path, "/proc/%d/maps", (int)thread);
     FILE *maps = fopen(path, "re");
     if (!maps)
         return 0;
-    while (end <= r->address && getline(&line, &room, maps) > 0) {
+    while (end <= address && getline(&line, &room, maps) > 0) {
         uint64_t start = strtoull(line, &rest, 16);
         end = strtoull(rest + 1, &rest, 16);
-        if (start <= r->address && r->address < end && is_anonymous_or_on_disk(rest))
-            size = end - r->address;
+        if (start <= address && address < end && is_anonymous_or_on_disk(rest))
+            size = end - address;
     }
     free(line);
     fclose(maps);
     return size;
+}
+
+/* @text begins with the address, which the string replaces. */
+static void read_text(pid_t thread, void *text)
+{
+    uint64_t address;
+    memcpy(&address, text, sizeof address);
+    read_proc(thread, "mem", address, text, MIN(readable_size(thread, address), PATH_MAX - 1));
 }
 
 /* ---- the reader ---- */
@@ -111,14 +120,6 @@ static void free_read(struct memory_read *r)
 {
     pthread_cond_destroy(&r->changed);
     free(r);
-}
-
-static void read_text(struct memory_read *r)
-{
-    uint64_t before = privileges_raise(PRIVILEGES);
-    uint64_t size = readable_size(r);
-    read_proc(r->thread, "mem", r->address, r->text, MIN(size, sizeof r->text - 1));
-    privileges_restore(before);
 }
 
 static void *reader_main(void *context)
@@ -130,7 +131,9 @@ static void *reader_main(void *context)
         while (r->has_ended)
             pthread_cond_wait(&r->changed, &lock);
         pthread_mutex_unlock(&lock);
-        read_text(r);
+        uint64_t before = privileges_raise(PRIVILEGES);
+        r->examine(r->thread, r->data);
+        privileges_restore(before);
         pthread_mutex_lock(&lock);
         r->has_ended = true;
         pthread_cond_signal(&r->changed);
@@ -201,22 +204,31 @@ static struct memory_read *take_reader(void)
     return r ? r : start_reader();
 }
 
-void caller_memory_read(pid_t thread, uint64_t address, char text[PATH_MAX])
+bool caller_memory_examine(pid_t thread, void (*examine)(pid_t thread, void *data), void *data,
+                           size_t size)
 {
-    text[0] = '\0';
     struct memory_read *r = take_reader(); /* first, because a new thread inherits capabilities */
     if (!r)
-        return;
+        return false;
+    ASSERT(size <= sizeof r->data);
     r->thread = thread;
-    r->address = address;
-    r->text[0] = '\0';
+    r->examine = examine;
+    memcpy(r->data, data, size);
     uint64_t before = privileges_raise(PRIVILEGES);
-    bool is_abandoned = may_read(thread) && !run_read(r);
+    bool may_run = may_read(thread), is_abandoned = may_run && !run_read(r);
     privileges_restore(before);
     if (is_abandoned)
-        return;
-    memcpy(text, r->text, sizeof r->text);
+        return false;
+    memcpy(data, r->data, size);
     pthread_mutex_lock(&lock);
     LL_PREPEND(idle, r);
     pthread_mutex_unlock(&lock);
+    return may_run;
+}
+
+void caller_memory_read(pid_t thread, uint64_t address, char text[PATH_MAX])
+{
+    memcpy(text, &address, sizeof address);
+    if (!caller_memory_examine(thread, read_text, text, PATH_MAX))
+        text[0] = '\0';
 }

@@ -12,15 +12,37 @@
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/caller_memory.h"
 #include "fs/fuse/system/process.h"
+#include "fs/fuse/system/uring_queue.h"
 
-#define NO_OFFSET UINT64_MAX
+constexpr size_t RECENT_MAX = 8;
+constexpr size_t SHORT_READS_MAX = 16;
+/* The kernel splits a read into parts of up to 256 pages. A smaller request is the last part. */
+constexpr uint64_t PART_SIZE_MIN = WRITE_SIZE_MAX / 2;
+
+/* A read that has reached the end of the file. The kernel continues it at its first byte, which is
+ * between `first` and `last`, possibly after other requests and in another thread. */
+struct short_read {
+    uint64_t first, last;
+    uint64_t missing; /* of its last part; 0: no such read */
+};
 
 struct uring_descriptor {
     UT_hash_handle hh;
     uint64_t handle;
-    uint64_t last_offset;
-    /* The latest short read. A worker continues it, possibly after other requests of the ring. */
-    uint64_t short_offset, missing;
+    uint64_t requests, recent[RECENT_MAX]; /* their number, and the latest offsets */
+    uint64_t short_count;
+    struct short_read short_reads[SHORT_READS_MAX];
+    uint64_t parts_start, parts_end; /* of the latest adjacent requests that may be one read */
+    pid_t final_thread;              /* the kernel will not continue its current read */
+    int fd;                          /* its number in a submission entry, or -1 */
+};
+
+/* What the earlier requests of its descriptor say about a request. */
+struct history {
+    bool is_first, repeats_previous, repeats_recent;
+    bool follows_part; /* it may belong to the same read */
+    bool may_continue; /* a short read */
+    int fd;            /* as in struct uring_descriptor */
 };
 
 void uring_guard_init(struct uring_guard *g)
@@ -74,10 +96,8 @@ static bool has_uring_on_stack(pid_t thread)
     return has_uring;
 }
 
-static bool may_be_in_uring(const struct direct_io *io)
+static bool may_be_in_uring(const struct direct_io *io, enum caller_io kind, uint64_t offset)
 {
-    uint64_t offset;
-    enum caller_io kind = caller_io_kind(io->thread, &offset);
     if (kind == CALLER_IO_ORDINARY && offset == io->offset)
         return false;
     /* The submitting thread issues a linked operation as it leaves any system call, even a read()
@@ -92,6 +112,17 @@ static bool may_be_in_uring(const struct direct_io *io)
            caller_has_io_uring(io->thread, kind == CALLER_IO_UNKNOWN ? RINGS_FOR_FILES : RINGS_ALL);
 }
 
+/* A worker may block, so unlike the submitting thread it accepts a short read. */
+static bool is_blocking_worker(pid_t thread)
+{
+    char *name = process_is_io_worker(thread) ? caller_read_file(thread, "comm") : nullptr;
+    bool is_worker = name && strncmp(name, "iou-wrk", strlen("iou-wrk")) == 0;
+    free(name);
+    return is_worker;
+}
+
+/* ---- the history of a descriptor ---- */
+
 static struct uring_descriptor *find(const struct uring_guard *g, uint64_t handle)
 {
     struct uring_descriptor *d;
@@ -99,51 +130,167 @@ static struct uring_descriptor *find(const struct uring_guard *g, uint64_t handl
     return d;
 }
 
-/* Records @io, and returns the verdict that it would get as an operation of io_uring. */
-static enum uring_verdict record(struct uring_guard *g, const struct direct_io *io)
+static bool is_part(const struct direct_io *io)
+{
+    return io->is_read && io->size >= PART_SIZE_MIN;
+}
+
+static struct short_read *find_continued(struct uring_descriptor *d, const struct direct_io *io)
+{
+    for (struct short_read *r = d->short_reads; r < d->short_reads + SHORT_READS_MAX; r++)
+        if (r->missing > 0 && r->first <= io->offset && io->offset <= r->last &&
+            (io->size == r->missing || is_part(io)))
+            return r;
+    return nullptr;
+}
+
+/* Records @io. Returns false without memory. */
+static bool record(struct uring_guard *g, const struct direct_io *io, struct history *h)
 {
     LOCK_UNTIL_RETURN(g);
     struct uring_descriptor *d = find(g, io->handle);
     if (!d) {
         d = malloc(sizeof *d);
-        if (!d) /* the next request could not be checked */
-            return URING_STUCK;
-        *d = (struct uring_descriptor){
-            .handle = io->handle, .last_offset = NO_OFFSET, .short_offset = NO_OFFSET};
+        if (!d)
+            return false;
+        *d = (struct uring_descriptor){.handle = io->handle, .fd = -1};
         HASH_ADD(hh, g->descriptors, handle, sizeof d->handle, d);
     }
-    enum uring_verdict verdict = io->offset == d->last_offset ? URING_STUCK : URING_PROCEED;
-    d->last_offset = io->offset;
-    if (io->offset == d->short_offset) {
-        d->short_offset = NO_OFFSET;
-        if (io->is_read && io->size == d->missing)
-            verdict = URING_AT_END;
+    *h = (struct history){.is_first = d->requests == 0, .fd = d->fd};
+    h->repeats_previous = !h->is_first && d->recent[(d->requests - 1) % RECENT_MAX] == io->offset;
+    for (size_t i = 0; i < RECENT_MAX && i < d->requests; i++)
+        h->repeats_recent |= d->recent[i] == io->offset;
+    h->follows_part = io->offset > 0 && io->offset == d->parts_end;
+    h->may_continue = io->is_read && find_continued(d, io);
+    d->recent[d->requests++ % RECENT_MAX] = io->offset;
+    if (d->final_thread == io->thread)
+        d->final_thread = 0;
+    return true;
+}
+
+static void record_final(struct uring_guard *g, const struct direct_io *io)
+{
+    LOCK_UNTIL_RETURN(g);
+    struct uring_descriptor *d = find(g, io->handle);
+    if (d)
+        d->final_thread = io->thread;
+}
+
+static void record_uring_read(struct uring_guard *g, const struct direct_io *io,
+                              enum uring_verdict verdict, int fd)
+{
+    LOCK_UNTIL_RETURN(g);
+    struct uring_descriptor *d = find(g, io->handle);
+    if (!d)
+        return;
+    struct short_read *continued = verdict == URING_AT_END ? find_continued(d, io) : nullptr;
+    if (continued)
+        continued->missing = 0;
+    if (fd >= 0)
+        d->fd = fd;
+    if (verdict != URING_PROCEED || !is_part(io))
+        return;
+    if (io->offset != d->parts_end)
+        d->parts_start = io->offset;
+    d->parts_end = io->offset + io->size;
+}
+
+void uring_on_short_read(struct uring_guard *g, const struct direct_io *io, uint64_t size)
+{
+    LOCK_UNTIL_RETURN(g);
+    struct uring_descriptor *d = find(g, io->handle);
+    if (!d || (io->thread != 0 && d->final_thread == io->thread))
+        return;
+    bool follows_part =
+        d->parts_start < io->offset && io->offset + (is_part(io) ? io->size : 0) == d->parts_end;
+    if (size > 0 || follows_part)
+        d->short_reads[d->short_count++ % SHORT_READS_MAX] = (struct short_read){
+            .first = follows_part ? d->parts_start : io->offset,
+            .last = io->offset,
+            .missing = io->size - size,
+        };
+    d->parts_end = 0;
+}
+
+/* ---- verdicts ---- */
+
+static bool may_be_at_position(struct uring_guard *g, const struct direct_io *io)
+{
+    return caller_may_be_at(io->thread, io->ino, io->flags, io->offset, &g->refused_fd);
+}
+
+/* Programs with O_DIRECT often repeat the first block, so a repetition alone is no reason. */
+static enum uring_verdict judge_repetition(struct uring_guard *g, const struct direct_io *io)
+{
+    return !(io->flags & O_DIRECT) && may_be_at_position(g, io) ? URING_STUCK : URING_PROCEED;
+}
+
+/* @io comes from io_uring. Sets @fd to its descriptor, if an entry names it. */
+static enum uring_verdict judge_read(struct uring_guard *g, const struct direct_io *io,
+                                     const struct history *h, int *fd)
+{
+    struct uring_reads reads;
+    uring_queue_find(io->thread, io->ino, io->offset, &reads);
+    if (reads.count == 0 && h->follows_part) /* an error would cause a continuation */
+        return URING_PROCEED;
+    const struct uring_read *origin = nullptr; /* the newest entry that would begin with @io */
+    bool has_longer = false;
+    for (const struct uring_read *r = reads.at; r < reads.at + reads.count; r++) {
+        bool begins = r->size == 0 || r->size == io->size || (r->size > io->size && is_part(io));
+        has_longer |= r->size == 0 || r->size > io->size;
+        if (begins && !origin && (r->fd >= 0 || !r->is_at_position || may_be_at_position(g, io)))
+            origin = r;
     }
+    if (origin ? h->may_continue && has_longer : h->may_continue || has_longer)
+        return URING_AT_END;
+    if (origin) {
+        *fd = origin->fd;
+        return origin->is_at_position ? URING_STUCK : URING_PROCEED;
+    }
+    return h->repeats_recent ? judge_repetition(g, io) : URING_PROCEED;
+}
+
+static bool is_suspect(const struct direct_io *io, const struct history *h)
+{
+    uint64_t position;
+    return h->repeats_recent || h->may_continue || is_part(io) ||
+           (h->fd >= 0 && caller_position(io->thread, h->fd, io->ino, &position) &&
+            position == io->offset);
+}
+
+static enum uring_verdict check_read(struct uring_guard *g, const struct direct_io *io,
+                                     const struct history *h)
+{
+    bool is_thorough = is_suspect(io, h);
+    if (!is_thorough && !h->is_first)
+        return URING_PROCEED;
+    uint64_t offset;
+    enum caller_io kind = caller_io_kind(io->thread, &offset);
+    if (!is_thorough && (kind == CALLER_IO_ORDINARY || kind == CALLER_IO_UNKNOWN))
+        return URING_PROCEED; /* the stack would slow down every reader of small files */
+    bool is_uring = may_be_in_uring(io, kind, offset);
+    if (is_uring ? is_blocking_worker(io->thread) : kind == CALLER_IO_ORDINARY)
+        record_final(g, io);
+    if (!is_uring)
+        return URING_PROCEED;
+    int fd = -1;
+    enum uring_verdict verdict = judge_read(g, io, h, &fd);
+    record_uring_read(g, io, verdict, fd);
     return verdict;
 }
 
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io)
 {
-    enum uring_verdict verdict = record(g, io);
-    /* Programs with O_DIRECT often repeat the first block, so they cannot be refused. */
-    if (verdict == URING_STUCK && (io->flags & O_DIRECT))
+    struct history h;
+    if (!record(g, io, &h)) /* the next request could not be checked */
+        h = (struct history){.repeats_previous = true, .repeats_recent = true, .fd = -1};
+    if (io->is_read)
+        return check_read(g, io, &h);
+    if (!h.repeats_previous || io->flags & O_DIRECT)
         return URING_PROCEED;
-    if (verdict == URING_PROCEED || !may_be_in_uring(io))
-        return URING_PROCEED;
-    if (verdict == URING_STUCK &&
-        !caller_may_be_at(io->thread, io->ino, io->flags, io->offset, &g->refused_fd))
-        return URING_PROCEED;
-    return verdict;
-}
-
-void uring_on_short_read(struct uring_guard *g, uint64_t handle, uint64_t offset, uint64_t missing)
-{
-    LOCK_UNTIL_RETURN(g);
-    struct uring_descriptor *d = find(g, handle);
-    if (d) {
-        d->short_offset = offset;
-        d->missing = missing;
-    }
+    uint64_t offset;
+    enum caller_io kind = caller_io_kind(io->thread, &offset);
+    return may_be_in_uring(io, kind, offset) ? judge_repetition(g, io) : URING_PROCEED;
 }
 
 void uring_on_release(struct uring_guard *g, uint64_t handle)

@@ -5,11 +5,19 @@
  * operations at the file position repeat it, so writes overwrite each other. With O_DIRECT, older
  * kernels do the same.
  *
- * A process that has an io_uring instance therefore gets cached descriptors where it can. The
- * search for an instance is limited, to keep opens fast, and so it misses some. On a direct
- * descriptor, the fault shows as a request at the offset of the previous request. Only then is the
- * calling thread examined in /proc, which does not depend on that search. All functions except the
- * first two are thread-safe. */
+ * A process that has an io_uring instance therefore gets cached descriptors where it can. That
+ * leaves the descriptors which are inherited or older than the instance. Their requests look like
+ * any others, so the calling thread is examined in /proc:
+ *
+ * - A read at the file position fails, and so does the continuation of a short read, after which
+ *   io_uring returns the bytes that it has. The submission entry tells both from a read with an
+ *   explicit offset (fs/fuse/system/uring_queue.h).
+ * - A write fails if it repeats the offset of the previous request, and that is the file position.
+ *   So does a read whose entry is not found, if it repeats the offset of a recent request.
+ *
+ * An examination takes about as long as a small read. So a small read is examined only if it is the
+ * first request of its descriptor, if it repeats an offset, or if io_uring has used the descriptor
+ * before. All functions except the first two are thread-safe. */
 #ifndef FS_IO_URING_H
 #define FS_IO_URING_H
 
@@ -51,8 +59,8 @@ enum uring_verdict {
     URING_STUCK, /* it may be meant for a later offset: fail it */
 };
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io);
-/* A READ at @offset through @handle is about to return @missing bytes fewer than requested. */
-void uring_on_short_read(struct uring_guard *g, uint64_t handle, uint64_t offset, uint64_t missing);
+/* The READ @io is about to return only @size bytes. */
+void uring_on_short_read(struct uring_guard *g, const struct direct_io *io, uint64_t size);
 void uring_on_release(struct uring_guard *g, uint64_t handle);
 
 #endif

@@ -104,9 +104,14 @@ enum uring_probe uring_probe_run(void)
     return (enum uring_probe)result;
 }
 
+bool uring_probe_is_recent(const char *release, uint32_t fuse_minor)
+{
+    return fuse_minor > MINOR_OF_6_12 || strverscmp(release, "6.13") >= 0;
+}
+
 bool uring_probe_needs_guard(enum uring_probe result, const char *release, uint32_t fuse_minor)
 {
     if (result != URING_PROBE_UNKNOWN)
         return result != URING_PROBE_PASSED;
-    return fuse_minor > MINOR_OF_6_12 || strverscmp(release, "6.13") >= 0;
+    return uring_probe_is_recent(release, fuse_minor);
 }

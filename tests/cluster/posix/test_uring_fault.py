@@ -4,17 +4,19 @@ The running kernel may lack that fault, so these tests imitate it. The daemon's 
 themselves repeat the offsets that a faulty kernel would repeat."""
 import ctypes, errno, fcntl, os, resource, select, struct
 
+import outages
 from files import errno_of, read, write
 from harness import check, skip, test
 from kernels import require_cache_none, system
 from page_cache import cached_pages
 from ring import AT_POSITION, ENTER, Ring, libc, map_ring
 
-REGISTER, REGISTER_RING_FDS = 427, 20
+REGISTER, REGISTER_FILES, REGISTER_RING_FDS = 427, 2, 20
 SETUP_SQPOLL = 2
 ENTER_GETEVENTS, ENTER_SQ_WAKEUP, ENTER_REGISTERED_RING = 1, 2, 16
-ENTRY_LINK, ENTRY_ASYNC, ENTRY_SKIP_SUCCESS = 4, 16, 64
-POLL_ADD = 6
+ENTRY_FIXED_FILE, ENTRY_LINK, ENTRY_ASYNC, ENTRY_SKIP_SUCCESS = 1, 4, 16, 64
+READV, POLL_ADD = 1, 6
+MIB = 1 << 20
 BLOCKS = b"first ", b"second ", b"third"
 LOG = bytes(range(100))
 
@@ -84,12 +86,15 @@ class Registered(Inline):
 
 class Linked(Inline):
     """Each operation waits for a pipe. The submitting thread runs it at the end of its write() to that pipe."""
+    shown_size = None # replaces the size in the entry, after the kernel has read it
 
     def submit(self, *operation):
         reader, writer = os.pipe()
         self.queue(POLL_ADD, ENTRY_LINK | ENTRY_SKIP_SUCCESS, reader, events=select.POLLIN)
         self.queue(*operation)
         self.enter(2, 0)
+        if self.shown_size:
+            struct.pack_into("I", self.entries, (self.words[self.submitted_at // 4] - 1) % 2 * 64 + 24, self.shown_size)
         os.write(writer, b"x")
         os.close(reader)
         os.close(writer)
@@ -149,27 +154,42 @@ def check_writes(ring, path, fd, between=lambda: None):
 
 
 def check_reads(ring, path, fd):
-    """Reads at the position must return consecutive parts of the file, or fail."""
+    """The reads at the position that succeed must return consecutive parts of the file."""
     parts = [at_position(fd, lambda: ring.read(fd, 10, AT_POSITION)) for _ in range(2)]
-    check(parts in ([LOG[:10], LOG[10:20]], [LOG[:10], None]), "%s: the reads return %r" % (path, parts))
+    check(LOG.startswith(b"".join(filter(None, parts))), "%s: the reads return %r" % (path, parts))
 
 
-def check_short_read(ring, path, fd, between=lambda: None):
-    """A faulty kernel continues a short read at its original offset, and appends the result to the first part. The first
-    part is read by pread() here, so that a kernel which does have the fault leaves the continuation to the test."""
-    check(os.pread(fd, 8192, 10) == LOG[10:], "%s: the short read returns wrong data" % path)
-    between()
-    if cached_pages(fd) == 0:
-        check(errno_of(ring.read, fd, 8192 - len(LOG[10:]), 10) == errno.EINTR, "%s: the data is repeated" % path)
-    check(ring.read(fd, 8192, 0) == LOG, "%s: a short read of io_uring returns wrong data" % path)
+def continuation(fd, whole, rest, offset):
+    """Sends the request by which a faulty kernel continues a read of @whole bytes, at its original @offset.
+    Returns its errno."""
+    ring = Linked()
+    ring.shown_size = whole
+    try:
+        return errno_of(ring.read, fd, rest, offset)
+    finally:
+        ring.close()
 
 
-def check_rings(c, kinds):
+def loses_offset(fd):
+    """Whether the running kernel has the fault. @fd is direct and writable."""
+    ring, position = Inline(), os.lseek(fd, 1, os.SEEK_CUR)
+    ring.write(fd, b"x", AT_POSITION)
+    ring.close()
+    return os.lseek(fd, 0, os.SEEK_CUR) == position
+
+
+def check_short_read(ring, path, fd):
+    for size, offset in (8192, 10), (8192, 10), (8192, 0), (50, 0), (8192, 0):
+        check(ring.read(fd, size, offset) == LOG[offset:][:size], "%s: a short read returns wrong data" % path)
+
+
+def check_rings(c, kinds, has_entries=True):
     for kind in kinds:
         ring, name = kind(), kind.__name__
         check_writes(ring, *create(c, name + ".written"))
         check_reads(ring, *create(c, name + ".read", LOG))
-        check_short_read(ring, *create(c, name + ".short", LOG))
+        if has_entries:
+            check_short_read(ring, *create(c, name + ".short", LOG))
         ring.close()
 
 
@@ -197,7 +217,7 @@ def the_system_call_and_the_kind_of_thread_suffice_without_the_stack(c):
 def the_threads_of_io_uring_are_recognized_without_their_system_call(c):
     start(c, no_attach=1)
     become_large()
-    check_rings(c, (Worker, Polling))
+    check_rings(c, (Worker, Polling), has_entries=False)
 
 
 @test(nodes=1, up=False)
@@ -249,11 +269,105 @@ def thousands_of_other_descriptors_do_not_hide_a_repeated_offset(c):
     check_writes(Inline(), path, fd, use_other_descriptors)
 
 
+def open_readers(c, data=LOG):
+    """Returns a read-only descriptor of each kind. Call it before the process has an instance."""
+    write(c.mnt(1, "file"), data)
+    c.check_equal()
+    kinds = ("file", 0), ("file", os.O_DIRECT), (".paxfs/stale/file", 0)
+    return [os.open(c.mnt(1, name), os.O_RDONLY | flags) for name, flags in kinds]
+
+
 @test(nodes=1, up=False)
-def another_read_does_not_hide_the_continuation_of_a_short_read(c):
+def explicit_offsets_work_on_descriptors_that_are_older_than_the_instance(c):
+    """The offset 0 is also the file position."""
     start(c)
-    path, fd = create(c, "file", LOG)
-    check_short_read(Worker(), path, fd, lambda: os.pread(fd, 1, 50))
+    for fd in open_readers(c):
+        for kind in ALL_RINGS:
+            ring = kind()
+            for size, offset in (10, 0), (10, 0), (10, 50), (10, 0), (100, 0), (100, 0), (7, 93), (7, 93):
+                check(ring.read(fd, size, offset) == LOG[offset:][:size], "%s reads wrong data" % kind.__name__)
+            ring.close()
+        check(cached_pages(fd) == 0, "the descriptor is cached")
+
+
+@test(nodes=1, up=False)
+def explicit_offsets_work_with_vectors_and_registered_files(c):
+    start(c)
+    fd, ring, buffer = open_readers(c)[0], Inline(), ctypes.create_string_buffer(10)
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(buffer), len(buffer))
+    check(libc.syscall(REGISTER, ring.fd, REGISTER_FILES, (ctypes.c_int * 1)(fd), 1) == 0, "cannot register the file")
+    for _ in range(3):
+        check(ring.run(READV, fd, ctypes.addressof(vector), 1, 0) == 10 and buffer.raw == LOG[:10], "wrong data")
+    os.close(fd)
+    ring.entry_flags = ENTRY_FIXED_FILE
+    for _ in range(3):
+        check(ring.read(0, 20, 0) == LOG[:20], "wrong data from a registered file")
+    check(errno_of(ring.read, 0, 20, AT_POSITION) == errno.EOPNOTSUPP, "a read at the position is not refused")
+
+
+@test(nodes=1, up=False)
+def a_read_may_have_the_size_that_an_earlier_short_read_has_missed(c):
+    start(c)
+    for fd in open_readers(c):
+        ring = Inline()
+        check(os.pread(fd, 150, 0) == LOG and ring.read(fd, 50, 0) == LOG[:50], "wrong data")
+        ring.close()
+
+
+@test(nodes=1, up=False)
+def other_calls_between_reads_at_the_position_get_no_repeated_data(c):
+    start(c)
+    outages.need_takeover()
+    others = (lambda fd: os.read(fd, 10), lambda fd: ring.read(fd, 10, 70) and b"", lambda fd: os.pread(fd, 1, 50) and b"",
+              lambda fd: outages.restart(c, 1, None) and b"")
+    cases = [(fd, other) for other in others for fd in open_readers(c)]
+    ring = Inline()
+    for fd, other in cases:
+        parts = [at_position(fd, lambda: ring.read(fd, 10, AT_POSITION)), other(fd),
+                 at_position(fd, lambda: ring.read(fd, 10, AT_POSITION))]
+        check(LOG.startswith(b"".join(filter(None, parts))), "the reads return %r" % parts)
+        check(ring.read(fd, 10, 0) == LOG[:10], "an explicit offset fails after a refusal")
+
+
+@test(nodes=1, up=False)
+def a_read_at_the_position_is_found_after_other_reads_of_its_descriptor(c):
+    start(c)
+    explicit, plain = open_readers(c)[0], open_readers(c)[0]
+    ring = Inline()
+    ring.read(explicit, 10, 70)
+    parts = [at_position(explicit, lambda: ring.read(explicit, 10, AT_POSITION)), os.read(explicit, 10)]
+    check(LOG.startswith(b"".join(filter(None, parts))), "the reads return %r" % parts)
+    parts = [os.read(plain, 10)]
+    for _ in range(2):
+        parts.append(at_position(plain, lambda: ring.read(plain, 10, AT_POSITION)))
+        os.pread(plain, 1, 70)
+    check(LOG.startswith(b"".join(filter(None, parts))), "the reads return %r" % parts)
+
+
+@test(nodes=1, up=False)
+def the_continuation_of_each_short_read_fails(c):
+    start(c)
+    for fd in open_readers(c):
+        ring, offsets = Inline(), (10, 20, 20)
+        for offset in offsets:
+            check(ring.read(fd, 8192, offset) == LOG[offset:], "the short read returns wrong data")
+        ring.close()
+        for offset in range(50, 70):
+            os.pread(fd, 1, offset)
+        for offset in offsets:
+            check(continuation(fd, 8192, 8192 - len(LOG[offset:]), offset) == errno.EINTR, "the data is repeated")
+
+
+@test(nodes=1, up=False)
+def the_continuation_of_a_read_of_several_requests_fails(c):
+    start(c)
+    data, writable = os.urandom(5 * MIB // 2), create(c, "probe")[1]
+    for fd in open_readers(c, data):
+        ring = Inline()
+        check(ring.read(fd, 5 * MIB, 100) == data[100:], "the short read returns wrong data")
+        ring.close()
+        if not loses_offset(writable): # otherwise the kernel has sent it
+            check(continuation(fd, 5 * MIB, 5 * MIB - len(data) + 100, 100) == errno.EINTR, "the data is repeated")
 
 
 def check_ordinary_calls(c, name):

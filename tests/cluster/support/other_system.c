@@ -27,6 +27,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -173,7 +174,8 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
     }
     if (header && iovec[1].iov_len == sizeof(struct fuse_open_out)) {
         struct fuse_open_out *opened = iovec[1].iov_base;
-        bool is_probe = opened->fh == 0 && opened->open_flags == FOPEN_DIRECT_IO;
+        bool is_probe = opened->fh == 0 && opened->open_flags == FOPEN_DIRECT_IO &&
+                        strcmp(program_invocation_short_name, "paxfsd") != 0;
         if (is_probe && number_in("PAXFS_TEST_URING_WORKS"))
             opened->open_flags = 0;
         if (is_probe && number_in("PAXFS_TEST_URING_FAILS"))
