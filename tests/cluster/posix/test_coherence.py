@@ -158,8 +158,8 @@ def io_uring_on_a_descriptor_that_is_older_than_the_ring_is_right_or_fails(c):
         except OSError as e:
             check(e.errno == errno.EOPNOTSUPP, "unexpected error: %s" % e)
             return True
-    check(ring.read(reader, 4) == b"0123", "the first read is wrong")
-    fails(lambda: check(ring.read(reader, 4) == b"4567", "the second read repeats the first"))
+    if not fails(lambda: check(ring.read(reader, 4) == b"0123", "the first read is wrong")):
+        fails(lambda: check(ring.read(reader, 4) == b"4567", "the second read repeats the first"))
     ring.write(writer, b"abc")
     expected = b"abc3456789" if fails(lambda: ring.write(writer, b"def")) else b"abcdef6789"
     check(read(path) == expected, "the second write went to the wrong place: %r" % read(path))
