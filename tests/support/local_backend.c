@@ -668,6 +668,7 @@ struct frontend_config local_backend_frontend_config(struct local_backend *b, in
         .fuse_fd = fuse_fd,
         .mountpoint = b->mountpoint,
         .timeo_ns = b->config.timeo_ns,
+        .caches_pages = true, /* the harder case for the frontend */
         .workers = b->config.workers ? b->config.workers : 4,
         .backend =
             {

@@ -121,11 +121,12 @@ def a_flipped_bit_in_the_header_of_a_page_costs_nothing(c):
 
 @test()
 def a_chunk_that_is_corrupt_everywhere_fails_alone(c):
+    c.mount_with(2, "cache=pages") # its read-ahead covers the other chunks
     os.mkdir(c.mnt(1, "private"), 0o700)
     data = create(c, "private/file")
     corrupt(c, HOSTS, data, MIDDLE)
     for k in HOSTS:
-        check_lost(c.mnt(k, "private/file"), data, {1}, flags=0) # its read-ahead covers the other chunks
+        check_lost(c.mnt(k, "private/file"), data, {1}, flags=0)
         await_named(c, k, ("/private/file", None))
     check("/private/file" in outages.paxfs(c, 1, "status", expect=1).output, "the status does not name the file")
     public = trees.read(c.mnt(1, ".paxfs", "status"))

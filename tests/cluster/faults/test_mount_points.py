@@ -58,6 +58,7 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
 
 @test()
 def df_returns_beside_a_bound_file_whose_waiting_reader_gets_current_data(c):
+    c.mount_with(2, "cache=pages")
     etc = c.dir + "/etc"
     os.mkdir(etc)
     write(c.mnt(1, "file"), b"old text")
@@ -97,6 +98,7 @@ def like_systemd(process):
 
 @test()
 def a_stat_by_systemd_gives_no_old_data_to_a_waiting_reader(c):
+    c.mount_with(2, "cache=pages")
     for name in "file", "other":
         write(c.mnt(1, name), b"old text")
     with Services() as services, like_systemd(services.new().process()) as systemd:
@@ -123,7 +125,7 @@ def seek_to_end(fd):
 
 @test(up=False)
 def a_stat_by_systemd_gives_no_old_data_to_a_call_that_begins_during_its_reply(c):
-    allow_stalls(c).up()
+    allow_stalls(c).with_options("cache=pages").up()
     cases = [([3], os.pread, (20, 0)), ([3], seek_to_end, ()), ([30, 3, 9], os.pread, (20, 0))]
     with Services() as services, like_systemd(services.new().process()) as systemd:
         readers, fds = [services.new().process() for _ in cases], []
@@ -149,7 +151,7 @@ def a_stat_by_systemd_gives_no_old_data_to_a_call_that_begins_during_its_reply(c
 
 @test(up=False)
 def systemd_waits_for_no_drop_of_pages_after_a_pause_that_ends_without_a_quorum(c):
-    allow_stalls(c).up()
+    allow_stalls(c).with_options("cache=pages").up()
     k, path = c.follower(), c.mnt(c.leader(), "file")
     own, others = c.pid(k), [c.pid(i) for i in (1, 2, 3) if i != k]
     write(path, b"old text")

@@ -110,7 +110,7 @@ def the_stale_view_follows_the_store_and_needs_no_quorum_even_after_a_boot(c):
 @test()
 def a_mount_falls_back_without_a_quorum_and_is_current_again_with_it(c):
     run(PAXFS, "config", "set", "lock-timeout", 600, "--state", c.state(1)) # a lost lock would fence this test
-    c.mount_with(3, "fallback=2")
+    c.mount_with(3, "fallback=2,cache=pages")
     check("fallback=" in run(MOUNT, c.state(3), c.mnt(3), "-o", "remount,fallback=5", expect=32).output,
           "a remount does not name the option")
     create_files(c, 3)

@@ -52,6 +52,7 @@ def change_files(c, other):
 def reads_wait(c, k, other, pid):
     """Caches files on @k and stops the process @pid. After the block, changes the files, begins to read them on @k,
     and continues @pid."""
+    c.mount_with(k, "cache=pages")
     for name in NAMES:
         with open(c.mnt(other, name), "wb") as f:
             f.write(LONG if name.startswith("halved") else OLD)
@@ -105,6 +106,7 @@ def reads_that_wait_for_a_paused_leader_are_current(c):
 @test()
 def a_read_that_waited_leaves_the_truncation_for_a_later_seek(c):
     k, path = c.follower(), c.mnt(c.leader(), "file")
+    c.mount_with(k, "cache=pages")
     with open(path, "wb") as f:
         f.write(b"o" * 1000000)
     with subprocess.Popen([sys.executable, "-c", SEEKER, c.mnt(k, "file")],
@@ -140,6 +142,7 @@ def reads_that_wait_for_a_state_transfer_are_current(c):
 @test()
 def a_seek_that_waits_for_a_paused_daemon_sees_a_truncation_from_before_the_pause(c):
     k, path = c.follower(), c.mnt(c.leader(), "file")
+    c.mount_with(k, "cache=pages")
     write(path, 1)
     with Services() as services:
         seeker = services.new().process()

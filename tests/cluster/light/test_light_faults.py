@@ -22,6 +22,7 @@ def reading(c):
     def reader(name, flags, size):
         data = create(c, name, 2 * MIB)
         return functools.partial(read, os.open(c.mnt(LIGHT, name), flags), data, size)
+    c.mount_with(LIGHT, "cache=pages")
     return light.repeating(reader("paged", os.O_RDONLY, CHUNK), reader("small", os.O_DIRECT, 50000),
                            reader("large", os.O_DIRECT, MIB))
 
@@ -268,6 +269,7 @@ def a_truncation_is_not_hidden_by_a_read_ahead_beyond_the_new_end(c):
         copy = os.memfd_create("copy")
         return os.pread(copy, os.sendfile(copy, fd, offset, 4 * MIB), 0)
     light.up(c)
+    c.mount_with(LIGHT, "cache=pages")
     for number in range(5):
         fd, data = open_truncated("file%d" % number)
         os.posix_fadvise(fd, 0, 3 * MIB, os.POSIX_FADV_WILLNEED)
@@ -280,6 +282,7 @@ def a_truncation_is_not_hidden_by_a_read_ahead_beyond_the_new_end(c):
 @test(up=False)
 def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
     light.up(c)
+    c.mount_with(LIGHT, "cache=pages")
     kept = create(c, "file", CHUNK)[:CHUNK // 2 + 100] # still too large to arrive
     # The first stat of an open file can raise the kernel's size, which would wait for the page that is being read.
     os.open(c.mnt(LIGHT, "file"), os.O_RDONLY)
@@ -296,6 +299,7 @@ def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
 @test(up=False)
 def a_stat_behind_a_read_without_a_source_delays_no_other_file_and_ends_with_the_read(c):
     light.up(c)
+    c.mount_with(LIGHT, "cache=pages")
     data = create(c, "file", CHUNK // 2 + 100)
     create(c, "other", 1)
     with waiting_reader(c, "count=1") as reader:
@@ -312,8 +316,8 @@ def a_stat_behind_a_read_without_a_source_delays_no_other_file_and_ends_with_the
 @test(up=False)
 def timeo_ends_the_wait_for_a_source(c):
     light.up(c)
-    c.mount_with(LIGHT, "timeo=3")
-    for options in [], ["iflag=direct"]: # in this order, because a rewritten file bypasses the page cache
+    c.mount_with(LIGHT, "timeo=3,cache=pages")
+    for options in [], ["iflag=direct"]:
         data = create(c, "file", CHUNK)
         with waiting_reader(c, *options) as reader:
             check(wait_end(reader, 10) == 1 and b"Input/output error" in reader.stderr.read(), "no EIO")
@@ -324,7 +328,8 @@ def timeo_ends_the_wait_for_a_source(c):
 @test(up=False)
 def a_signal_ends_the_wait_for_a_source(c):
     light.up(c)
-    for options in [], ["iflag=direct"]: # in this order, because a rewritten file bypasses the page cache
+    c.mount_with(LIGHT, "cache=pages")
+    for options in [], ["iflag=direct"]:
         data = create(c, "file", CHUNK)
         with waiting_reader(c, *options) as reader:
             reader.terminate()

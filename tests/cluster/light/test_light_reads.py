@@ -12,6 +12,7 @@ from snapshots import snapshot
 @test(up=False)
 def data_much_larger_than_the_cache_is_read_and_written(c):
     light.up(c)
+    c.mount_with(LIGHT, "cache=pages")
     for name, writer in ("foreign", 1), ("own", LIGHT):
         data = create(c, name, 12 * MIB + 17, writer)
         check(trees.read(c.mnt(2, name)) == data, "a voter reads wrong data")
@@ -19,6 +20,18 @@ def data_much_larger_than_the_cache_is_read_and_written(c):
             check_read(c, name, data)
             check(trees.read(c.mnt(LIGHT, name)) == data, "the page cache has wrong data")
     check(0 < cache(c)["used_bytes"] <= MIB, "the cache is empty or exceeds its size")
+
+
+@test(up=False)
+def small_sequential_reads_fetch_ahead(c):
+    """The kernel reads nothing ahead for a direct descriptor."""
+    light.up(c, 64 * MIB)
+    data = create(c, "file", 8 * MIB)
+    with open(c.mnt(LIGHT, "file"), "rb", 0) as f:
+        before = cache(c)["fetched_bytes"]
+        for at in range(0, MIB, 4096):
+            check(f.read(4096) == data[at:at + 4096], "wrong data at %d" % at)
+        wait_until(lambda: cache(c)["fetched_bytes"] >= before + MIB + 8 * CHUNK, 20, "later chunks are fetched")
 
 
 @test(up=False)

@@ -23,11 +23,17 @@ def await_use(path):
     wait_until(lambda: not is_old(path), 30, "the atime of %s advances" % path)
 
 
+def send(path):
+    """Uses the page cache, even through a direct descriptor."""
+    with open(path, "rb") as f, open(os.devnull, "wb") as null:
+        os.sendfile(null.fileno(), f.fileno(), 0, os.fstat(f.fileno()).st_size)
+
+
 def cache(here, there, names):
-    """Lets the host of @there read the files @names, and then sets their atimes back by 40 days."""
+    """Lets the host of @there cache the files @names, and then sets their atimes back by 40 days."""
     for name in names:
         make_old(os.path.join(here, name))
-        read(os.path.join(there, name))
+        send(os.path.join(there, name))
     for name in names:
         await_use(os.path.join(here, name))
         make_old(os.path.join(here, name))
@@ -51,8 +57,7 @@ def prepare(c, directory, *names):
     return here, there
 
 
-@test(shared=True)
-def a_cleanup_by_atime_spares_the_files_that_were_used_in_any_way(c):
+def check_cleanup(c):
     here, there = prepare(c, "cleanup", "read", "mapped", "sent", "target", "unused", "written", "backed-up", "listed")
     shutil.copy("/bin/true", here + "/program")
     cache(here, there, ["program"])
@@ -67,8 +72,7 @@ def a_cleanup_by_atime_spares_the_files_that_were_used_in_any_way(c):
     run(there + "/program")
     with open(there + "/mapped", "rb") as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as memory:
         check(memory[:] == DATA, "the mapping differs")
-    with open(there + "/sent", "rb") as f, open(os.devnull, "wb") as null:
-        os.sendfile(null.fileno(), f.fileno(), 0, len(DATA))
+    send(there + "/sent")
     with open(there + "/copied", "rb") as f, open(there + "/copy", "wb") as copy:
         os.copy_file_range(f.fileno(), copy.fileno(), len(DATA))
     with open(there + "/written", "ab") as f:
@@ -84,8 +88,7 @@ def a_cleanup_by_atime_spares_the_files_that_were_used_in_any_way(c):
     check(left == ["copied", "copy", "link", "mapped", "program", "read", "sent", "target"], left)
 
 
-@test(shared=True)
-def a_file_that_stays_open_counts_when_it_is_read(c):
+def check_open_files(c):
     here, there = prepare(c, "kept", "plain", "examined", "idle")
     with open(there + "/plain", "rb") as plain, open(there + "/examined", "rb") as examined, open(there + "/idle", "rb") as idle:
         for name in "plain", "examined", "idle":
@@ -100,6 +103,23 @@ def a_file_that_stays_open_counts_when_it_is_read(c):
         await_earlier_uses(here, there, "plain", "examined")
         old = [name for name in sorted(os.listdir(here)) if is_old(os.path.join(here, name))]
         check(old == ["idle"], old)
+
+
+@test(shared=True)
+def a_cleanup_by_atime_spares_the_files_that_were_used_in_any_way(c):
+    check_cleanup(c)
+
+
+@test(shared=True)
+def a_file_that_stays_open_counts_when_it_is_read(c):
+    check_open_files(c)
+
+
+@test()
+def reads_from_the_page_cache_count_with_cache_pages(c):
+    c.mount_with(2, "cache=pages")
+    check_cleanup(c)
+    check_open_files(c)
 
 
 @test(shared=True)

@@ -31,6 +31,14 @@ def what_any_process_sees_is_never_behind_what_has_returned_on_any_host(c):
     note(result.output.splitlines()[-1])
 
 
+@test(up=False, limit=1800)
+def cached_reads_have_the_bytes_of_a_model_and_are_never_behind(c):
+    memory.up(c.with_options("cache=pages"))
+    seconds, mounts = 300 if harness.LONG else 5, [c.mnt(k) for k in (1, 2, 3)]
+    for command in [memory.FSX], [memory.LOOKS, "--no-truncate"]:
+        note(run(*command, "--seconds", seconds, *mounts, timeout=seconds + 60).output.splitlines()[-1])
+
+
 @test(up=False, limit=400)
 def random_operations_on_random_hosts_do_what_a_local_disk_does(c):
     local = memory.up(c)

@@ -42,6 +42,14 @@ def interleaved_bytes_keep_their_values_without_write_behind(c):
     interleave(c.mnt(c.follower(), "file"), c.mnt(c.leader(), "file"))
 
 
+@test()
+def interleaved_bytes_keep_their_values_with_cached_reads(c):
+    c.mount_with(2, "cache=pages")
+    interleave(c.claim(2, "d") + "/file", c.mnt(1, "d/file"))
+    outages.paxfs(c, 1, "ahead", "off")
+    interleave(c.mnt(2, "file"), c.mnt(1, "file"))
+
+
 @test(up=False)
 def interleaved_bytes_keep_their_values_with_other_mount_options(c):
     c.with_options("buffered,parallel").up()

@@ -64,7 +64,7 @@ def special_mode_bits_take_effect_immediately_in_a_claimed_directory(c):
     check_after_remote_change(c, "special-claimed", True)
 
 
-@test(shared=True)
+@test()
 def cached_reads_through_an_idle_descriptor_send_no_requests(c):
     def requests():
         with open(c.mnt(2, ".paxfs", "metrics")) as metrics:
@@ -78,6 +78,7 @@ def cached_reads_through_an_idle_descriptor_send_no_requests(c):
 
     def check_cached(when):
         check(any(is_cached() or time.sleep(0.5) for _ in range(20)), "each read sends a GETATTR " + when)
+    c.mount_with(2, "cache=pages")
     os.mkdir(c.mnt(3, "idle"))
     for number in range(600): # more than the first scans read
         os.mknod(c.mnt(3, "idle", str(number)))

@@ -86,6 +86,7 @@ def refused_by_quota(c):
 
 @test()
 def a_refused_page_fails_its_program_and_only_that_page(c):
+    c.mount_with(1, "cache=pages") # a new descriptor must be direct nevertheless
     with refused_by_quota(c) as (services, path, process):
         process.call(drop_pages)
         process.call(store, 0, b"kept")

@@ -23,7 +23,7 @@ def open_cached(path):
 
 @test(up=False)
 def the_write_back_of_a_mapping_delays_no_other_file(c):
-    allow_stalls(c).up()
+    allow_stalls(c).with_options("cache=pages").up()
     small = open_cached(c.mnt(1, "small"))
     view = mmap.mmap(small, 0, prot=mmap.PROT_READ)
     large = os.open(c.mnt(1, "large"), os.O_RDWR | os.O_CREAT)
@@ -45,7 +45,7 @@ def the_write_back_of_a_mapping_delays_no_other_file(c):
 
 @test(up=False)
 def a_hundred_writes_wait_for_their_drops_and_survive_a_crash(c):
-    allow_stalls(c).up()
+    allow_stalls(c).with_options("cache=pages").up()
     paths = [c.mnt(1, str(i)) for i in range(100)]
     small, *readers = map(open_cached, [c.mnt(1, "small"), *paths])
     writers = [os.open(path, os.O_WRONLY | os.O_APPEND | os.O_SYNC) for path in paths]
@@ -80,7 +80,7 @@ def a_locked_directory_delays_no_other_directory(c):
 
 @test(up=False)
 def the_sweep_after_a_state_transfer_passes_blocked_files(c):
-    k, other = prepare(allow_stalls(c))
+    k, other = prepare(allow_stalls(c).with_options("cache=pages"))
     paths = [c.mnt(k, str(i)) for i in range(10)]
     for path in paths:
         os.close(open_cached(path))

@@ -119,6 +119,7 @@ def a_restore_reads_no_data_of_a_sound_store_if_it_keeps_the_previous_version(c)
 
 
 def restore_keeps_readable_files(c, *options):
+    c.mount_with(1, "cache=pages")
     top = c.mnt(1, "dir")
     names = "sub/rewritten", "patched", "deleted", "now_directory", "sound"
     old = dict(zip(names, create(*(os.path.join(top, name) for name in names))))

@@ -57,6 +57,7 @@ def check_written_pages(path, page_size, numbers=range(500)):
 
 @test()
 def read_ahead_does_not_undo_a_written_page(c):
+    c.mount_with(2, "cache=pages")
     check_written_pages(create(c, "page_size = %d" % mmap.PAGESIZE), mmap.PAGESIZE)
 
 
@@ -85,6 +86,7 @@ def before_linux_6_6_read_ahead_undoes_no_whole_page_of_any_file(c):
 @test()
 def read_ahead_does_not_undo_a_small_written_page(c):
     need_direct_descriptors()
+    c.mount_with(2, "cache=pages")
     check_written_pages(create(c, "page_size = 2048"), 2048)
 
 
@@ -111,6 +113,7 @@ def a_cached_write_that_waits_for_a_drop_is_not_repeated_after_a_crash(c):
 
 @test(up=False)
 def a_read_does_not_undo_a_checkpoint_after_vacuum_has_lowered_the_page_size(c):
+    c.with_options("cache=pages")
     need_direct_descriptors()
     allow_stalls(c, "writes").up()
     path = create(c, "page_size = %d" % mmap.PAGESIZE)

@@ -153,6 +153,7 @@ def check_other_calls(c, w):
 @test()
 def other_calls_send_the_collected_frames_first(c):
     prepare(c)
+    c.mount_with(2, "cache=pages")
     with Services() as services:
         for directory, is_page_first in ("old", False), ("new", True):
             os.mkdir(c.mnt(2, directory))

@@ -99,6 +99,7 @@ def write_behind_is_allowed_when_dev_up_returns(c):
 @test(up=False)
 def other_hosts_see_the_data_owner_locks_and_events_of_a_claimed_file(c):
     up(c)
+    c.mount_with(3, "cache=pages")
     notify(c, "on")
     await_active(c)
     f = Stream(c, 2, "file", sizes=(100,))

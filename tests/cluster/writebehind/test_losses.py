@@ -188,7 +188,7 @@ def can_lock(c, k):
 
 @test(up=False)
 def after_a_loss_every_call_fails_until_the_filesystem_is_mounted_again(c):
-    k = prepare(c)
+    k = prepare(c.with_options("cache=pages"))
     other = others(c, k)[0]
     program = Program(c, k)
     program.do(SETUP)
