@@ -14,6 +14,7 @@ TURN_S = 0.2
 HAND_OVERS = 100
 CALLERS = 16
 MS_REMOUNT = 32
+PACKAGES = [f"/usr/lib/python3/dist-packages/{name}" for name in ("numpy", "scipy")]
 
 
 class Turn(NamedTuple):
@@ -50,6 +51,39 @@ def reads(v: Variant) -> Turn:
         with open("%s/read/%d" % (v.top, next(v.numbers) % FILES), "rb", 0) as f:
             f.read(len(PAGE))
     return repeat(read_one)
+
+
+def read_warm(v: Variant, size: int) -> Turn:
+    """Sequential reads of @size bytes in a file of 16 MiB that is in memory."""
+    buffer = bytearray(size)
+    with open(v.top + "/pages", "rb", 0) as f:
+        while f.read(MIB):
+            pass
+        return repeat(lambda: f.readinto(buffer) or f.seek(0))
+
+
+def reads_4k(v: Variant) -> Turn:
+    return read_warm(v, 4 << 10)
+
+
+def reads_128k(v: Variant) -> Turn:
+    return read_warm(v, 128 << 10)
+
+
+def has_packages() -> bool:
+    return all(map(os.path.isdir, PACKAGES))
+
+
+def imports(v: Variant) -> Turn:
+    """A new Python process imports SciPy, with hundreds of modules and about a hundred shared libraries."""
+    def start_python() -> None:
+        run("env", "PYTHONPATH=" + packages, "OPENBLAS_NUM_THREADS=1", "/usr/bin/python3", "-c", "import scipy.stats")
+    packages = v.top + "/packages"
+    if not os.path.exists(packages):
+        os.mkdir(packages)
+        run("cp", "-a", *PACKAGES, packages)
+        start_python()
+    return once(start_python, 1)
 
 
 def creates(v: Variant) -> Turn:
@@ -127,6 +161,25 @@ def appends(v: Variant) -> Turn:
             f.write(PAGE[:100])
             os.fdatasync(f.fileno())
         return repeat(append)
+
+
+def append_to_open_log(v: Variant, is_synced: bool) -> Turn:
+    """Appends of 100 bytes to a log that a second host has open, as a shipper does."""
+    with open(v.top + "/shipped", "ab", 0) as f, open(v.tops[1] + "/shipped", "rb", 0) as shipper:
+        def append() -> None:
+            f.write(PAGE[:100])
+            if is_synced:
+                os.fdatasync(f.fileno())
+        shipper.read(1)
+        return repeat(append)
+
+
+def shipped(v: Variant) -> Turn:
+    return append_to_open_log(v, False)
+
+
+def shipped_sync(v: Variant) -> Turn:
+    return append_to_open_log(v, True)
 
 
 def inserts(v: Variant) -> Turn:
@@ -208,6 +261,6 @@ def copies(v: Variant) -> Turn:
 WORKS: dict[str, Callable[[Variant], Turn]] = {
     **{work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,
                                         creates, shared, parallel, locks, untars, large, aligned, copies,
-                                        mapped, mapped_ro)},
+                                        mapped, mapped_ro, reads_4k, reads_128k, shipped, shipped_sync, imports)},
     **{name: functools.partial(repeat_in_wal, step) for name, (_, step, _) in wal.ROWS.items()},
 }

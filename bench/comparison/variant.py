@@ -27,7 +27,8 @@ class Variant:
     def __init__(self, text: str, directory: Path, port: int, is_local: bool) -> None:
         programs, *self.settings = text.split(":")
         options = [s for s in self.settings if s.startswith("-")]
-        self.cluster = Paxfs(text, directory, Path(programs), port, options, is_local)
+        mount_options = [word for s in self.settings if s.startswith("cache=") for word in ("-o", s)]
+        self.cluster = Paxfs(text, directory, Path(programs), port, options, is_local, mount_options)
         self.place = str(directory)
         self.snapshots = sum(int(s.partition("=")[2]) for s in self.settings if s.startswith("snapshots="))
         self.snapshots_made = 0
