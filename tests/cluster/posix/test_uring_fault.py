@@ -2,14 +2,14 @@
 
 The running kernel may lack that fault, so these tests imitate it. The daemon's probe is made to report it, and the tests
 themselves repeat the offsets that a faulty kernel would repeat."""
-import ctypes, errno, fcntl, os, resource, select, struct
+import ctypes, errno, fcntl, os, random, resource, select, struct
 
 import outages
 from files import errno_of, read, write
 from harness import check, skip, test
 from kernels import require_cache_none, system
 from page_cache import cached_pages
-from ring import AT_POSITION, ENTER, Ring, libc, map_ring
+from ring import AT_POSITION, ENTER, READ, Ring, libc, map_ring
 
 REGISTER, REGISTER_FILES, REGISTER_RING_FDS = 427, 2, 20
 SETUP_SQPOLL = 2
@@ -23,17 +23,19 @@ LOG = bytes(range(100))
 
 class Inline(Ring):
     """The submitting thread runs each operation in io_uring_enter()."""
-    setup_flags, enter_flags, entry_flags = 0, 0, 0
+    setup_flags, enter_flags, entry_flags, depth = 0, 0, 0, 2
 
     def __init__(self):
-        super().__init__(2, self.setup_flags)
-        self.entries = map_ring(self.fd, 128, 0x10000000)
+        super().__init__(self.depth, self.setup_flags)
+        self.entries = map_ring(self.fd, self.depth * 64, 0x10000000)
         array_at, = struct.unpack_from("I", self.parameters, 64)
-        self.words[array_at // 4 + 1] = 1 # each place of the queue has its own entry
+        for place in range(self.depth): # each place of the queue has its own entry
+            self.words[array_at // 4 + place] = place
 
     def queue(self, opcode, flags, fd, offset=0, address=0, size=0, events=0):
         tail = self.words[self.submitted_at // 4]
-        struct.pack_into("BBHiQQII32x", self.entries, tail % 2 * 64, opcode, flags, 0, fd, offset, address, size, events)
+        struct.pack_into("BBHiQQIIQ24x", self.entries, tail % self.depth * 64, opcode, flags, 0, fd, offset, address, size,
+                         events, address)
         self.words[self.submitted_at // 4] = tail + 1
 
     def enter(self, count, awaited):
@@ -61,6 +63,25 @@ class Inline(Ring):
 class Worker(Inline):
     """A worker thread of the kernel runs each operation."""
     entry_flags = ENTRY_ASYNC
+
+
+class Deep(Inline):
+    depth = 32
+
+    def read_all(self, fd, size, offsets):
+        """Submits the reads together. Returns the data or the negative errno of each."""
+        buffers = [ctypes.create_string_buffer(size) for _ in offsets]
+        for buffer, offset in zip(buffers, offsets):
+            self.queue(READ, 0, fd, offset, ctypes.addressof(buffer), size)
+        taken, results = self.words[self.taken_at // 4], {}
+        self.enter(len(offsets), 0)
+        while self.words[self.completed_at // 4] < taken + len(offsets):
+            self.enter(0, len(offsets))
+        for number in range(taken, taken + len(offsets)):
+            address, result = struct.unpack_from("Qi", self.words, self.results_at + 16 * (number % self.completions))
+            results[address] = result if result < 0 else ctypes.string_at(address, result)
+        self.words[self.taken_at // 4] = taken + len(offsets)
+        return [results[ctypes.addressof(buffer)] for buffer in buffers]
 
 
 class Polling(Inline):
@@ -288,6 +309,18 @@ def explicit_offsets_work_on_descriptors_that_are_older_than_the_instance(c):
                 check(ring.read(fd, size, offset) == LOG[offset:][:size], "%s reads wrong data" % kind.__name__)
             ring.close()
         check(cached_pages(fd) == 0, "the descriptor is cached")
+
+
+@test(nodes=1, up=False)
+def explicit_offsets_work_in_a_deep_queue(c):
+    start(c)
+    for fd in open_readers(c):
+        ring = Deep()
+        for size in 10, 64, 4096, 64:
+            offsets = random.choices(range(0, 120, 20), k=ring.depth)
+            results = ring.read_all(fd, size, offsets)
+            check(results == [LOG[offset:][:size] for offset in offsets], "%s return %s" % (offsets, results))
+        ring.close()
 
 
 @test(nodes=1, up=False)
