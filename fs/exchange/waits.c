@@ -56,7 +56,7 @@ void exchange_announce(struct exchange *x, uint64_t ino, uint64_t now_ns)
     if (x->peer_mask == 0)
         return;
     LOCK_UNTIL_RETURN(x);
-    struct listed_file *l = is_made(x, ino) ? nullptr : find_or_list(x, ino);
+    struct listed_file *l = is_made(x, ino) ? exchange_find(x, ino) : find_or_list(x, ino);
     if (!l)
         return;
     l->changed_ns = now_ns;

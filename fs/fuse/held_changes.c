@@ -12,7 +12,7 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/settle.h"
 
-constexpr uint64_t WRITEBACK_POLL_NS = 50'000;
+constexpr uint64_t POLL_NS = 50'000;
 
 static void continue_stages(struct job *job);
 
@@ -108,7 +108,7 @@ static void drop_written(struct job *job)
     if (f->kernel.copies_writeback && open_files_may_map(f->open_files, job->ino))
         f->caches.dropper.await_queue(f);
     while (!overlaps_on_dropped(&f->caches.overlaps, o) && !f->stopping)
-        dropper_sleep(WRITEBACK_POLL_NS);
+        dropper_sleep(POLL_NS);
 }
 
 static void sleep_during_pause(struct job *)
@@ -316,6 +316,29 @@ static bool await_round(struct job *job)
     return settle_holds(job, continue_stages);
 }
 
+/* The notification can wait for a page that waits for the truncation, but has raised the size by
+ * then. */
+static void outlast_raise(struct job *job)
+{
+    struct caches *caches = &job->call->frontend->caches;
+    uint64_t until_ns = clock_now_ns() + DOUBTS_APPLY_NS;
+    while (doubts_is_raising(caches->doubts, job->ino) &&
+           (clock_now_ns() < until_ns || !pages_exist(caches->pages, job->ino)))
+        dropper_sleep(POLL_NS);
+}
+
+/* A round that has read the size before this truncation must not raise the kernel's after it. */
+static bool await_raise(struct job *job)
+{
+    const struct call *c = job->call;
+    if (c->u.change.pages != CHANGE_TRUNCATES ||
+        !doubts_is_raising(c->frontend->caches.doubts, job->ino))
+        return false;
+    hold(job);
+    job_drop(job, ~job->ino, outlast_raise, continue_stages);
+    return true;
+}
+
 /* The size to which the kernel raises its own when it gets the reply. */
 static uint64_t end_of(const struct job *job)
 {
@@ -374,7 +397,7 @@ static bool make_current(struct job *job)
 
 /* Each returns true if it has passed the job on, and continue_stages() will be called. */
 static bool (*const stages[])(struct job *job) = {drop_own_pages, await_hosts, await_opening,
-                                                  await_round, make_current};
+                                                  await_round,    await_raise, make_current};
 
 /* Only the first stage matters without a caller. */
 static bool run_stages(struct job *job)

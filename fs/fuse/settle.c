@@ -17,6 +17,12 @@ constexpr uint64_t ARRIVAL_NS = 100 * NS_PER_MS;
  * of a held READ, and has no request that would show this. */
 constexpr uint64_t HELD_READ_NS = 250 * NS_PER_MS;
 
+static bool is_held(void *frontend, uint64_t ino)
+{
+    return ino == FS_ROOT_INO ||
+           inode_refs_holds(((struct frontend *)frontend)->config.inodes, ino);
+}
+
 static bool is_open(void *frontend, uint64_t ino)
 {
     struct frontend *f = frontend;
@@ -141,11 +147,13 @@ static bool await_inode(struct frontend *f, uint64_t ino)
 static bool raise_size(struct frontend *f, uint64_t ino)
 {
     struct fs_attr raised, now;
-    if (look_read_attr(f->config.store, f->config.layer, ino, &raised, nullptr) < 0 ||
-        !S_ISREG(raised.mode) || raised.size == 0)
-        return false;
-    kernel_raise_size(&f->inodes, ino, raised.size);
-    return look_read_attr(f->config.store, f->config.layer, ino, &now, nullptr) == 0 &&
+    doubts_set_raising(f->caches.doubts, ino, true);
+    bool raises = look_read_attr(f->config.store, f->config.layer, ino, &raised, nullptr) == 0 &&
+                  S_ISREG(raised.mode) && raised.size > 0;
+    if (raises)
+        kernel_raise_size(&f->inodes, ino, raised.size);
+    doubts_set_raising(f->caches.doubts, ino, false);
+    return raises && look_read_attr(f->config.store, f->config.layer, ino, &now, nullptr) == 0 &&
            now.size < raised.size;
 }
 
@@ -165,7 +173,7 @@ static bool settle(struct frontend *f, uint64_t ino, struct doubt doubt)
 
 static void run_round(struct frontend *f, uint64_t ino, uint64_t)
 {
-    bool is_settled = settle(f, ino, doubts_begin_round(f->caches.doubts, ino, clock_now_ns()));
+    bool is_settled = settle(f, ino, doubts_begin_round(f->caches.doubts, ino));
     struct doubt_wait *ended = doubts_end_round(f->caches.doubts, ino, is_settled);
     for (struct doubt_wait *next; ended; ended = next) {
         struct job *job = container_of(ended, struct job, doubt);
@@ -189,7 +197,7 @@ bool settle_init(struct frontend *f)
 {
     struct caches *c = &f->caches;
     c->pages = pages_new(is_inherited, f);
-    c->doubts = doubts_new((struct doubts_host){f, is_open, is_inherited, start_round},
+    c->doubts = doubts_new((struct doubts_host){f, is_held, is_open, is_inherited, start_round},
                            store_applied(f->config.store));
     c->gauge = gauge_new(&f->device_minor);
     c->dropper.is_current = !f->config.resumes;
@@ -204,11 +212,6 @@ void settle_deinit(struct frontend *f)
 }
 
 /* ---- changes that the kernel has not made ---- */
-
-static bool is_held(struct frontend *f, uint64_t ino)
-{
-    return ino == FS_ROOT_INO || inode_refs_holds(f->config.inodes, ino);
-}
 
 void settle_on_change(struct frontend *f, const struct fs_change *change, bool is_committed)
 {

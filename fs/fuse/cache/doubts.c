@@ -30,10 +30,10 @@ struct doubted {
     struct bundle next, running;
     bool is_wanted;  /* `next` needs a round as soon as it is committed */
     bool is_started; /* start_round() has been called, and that round has not ended */
-    bool is_inherited, is_forgotten;
+    bool is_inherited, is_forgotten, is_raising;
     bool is_unannounced; /* it is in the list of that name */
     uint64_t rounds;     /* that have begun */
-    uint64_t began_ns;
+    uint64_t asked_ns;   /* when another host first found the started round unfinished; or 0 */
     struct doubt_wait *waits;
     struct doubted *later;
 };
@@ -215,6 +215,8 @@ void doubts_on_forget(struct doubts *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);
     struct doubted *d = find_entry(t, ino);
+    if (t->host.is_held(t->host.context, ino)) /* a lookup has come in between */
+        return;
     if (t->forced[ino % FORCED_REPLIES].ino == ino)
         t->forced[ino % FORCED_REPLIES].ino = 0;
     if (d) {
@@ -226,9 +228,11 @@ void doubts_on_forget(struct doubts *t, uint64_t ino)
 uint64_t doubts_settled_slot(struct doubts *t, uint64_t ino, uint64_t now_ns)
 {
     LOCK_UNTIL_RETURN(t);
-    const struct doubted *d = find_entry(t, ino);
+    struct doubted *d = find_entry(t, ino);
     uint64_t slot = t->announced;
-    if (!d || (d->running.exists && now_ns > d->began_ns + DOUBTS_STUCK_NS))
+    if (d && d->is_started && d->asked_ns == 0)
+        d->asked_ns = now_ns;
+    if (!d || (d->is_started && now_ns > d->asked_ns + DOUBTS_STUCK_NS))
         return slot;
     if (d->running.exists)
         slot = MIN(slot, d->running.first_slot - 1);
@@ -307,13 +311,12 @@ void doubts_end_forced(struct doubts *t, const struct forced_reply *reply)
 
 /* The round may read the store before an unannounced change is committed, so the next one covers
  * the same doubts again. */
-struct doubt doubts_begin_round(struct doubts *t, uint64_t ino, uint64_t now_ns)
+struct doubt doubts_begin_round(struct doubts *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);
     struct doubted *d = find_entry(t, ino);
     ASSERT(d && d->is_started && !d->running.exists);
     d->running = d->next;
-    d->began_ns = now_ns;
     if (d->is_unannounced) {
         d->next.first_slot = t->announced + 1;
     } else {
@@ -322,6 +325,19 @@ struct doubt doubts_begin_round(struct doubts *t, uint64_t ino, uint64_t now_ns)
         d->rounds++;
     }
     return d->running.doubt;
+}
+
+void doubts_set_raising(struct doubts *t, uint64_t ino, bool is_raising)
+{
+    LOCK_UNTIL_RETURN(t);
+    find_entry(t, ino)->is_raising = is_raising;
+}
+
+bool doubts_is_raising(struct doubts *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct doubted *d = find_entry(t, ino);
+    return d && d->is_raising;
 }
 
 static struct doubt_wait *take_waits(struct doubted *d, uint64_t round, struct doubt_wait *taken)
@@ -347,6 +363,7 @@ struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_sett
         d->next = join(d->next, d->running);
     d->running = (struct bundle){};
     d->is_started = false;
+    d->asked_ns = 0;
     t->started--;
     proceed(t, d);
     return ended;

@@ -33,10 +33,11 @@ struct doubts;
 
 struct doubts_host {
     void *context;
+    bool (*is_held)(void *context, uint64_t ino);
     bool (*is_open)(void *context, uint64_t ino);
     /* The kernel may hold the inode from before a takeover, so its data is in doubt. */
     bool (*is_inherited)(void *context, uint64_t ino);
-    /* Calls doubts_begin_round() soon, in another thread. All three run under the table's mutex. */
+    /* Calls doubts_begin_round() soon, in another thread. All these run under the table's mutex. */
     void (*start_round)(void *context, uint64_t ino);
 };
 
@@ -100,7 +101,10 @@ void doubts_end_forced(struct doubts *t, const struct forced_reply *reply);
 
 /* ---- rounds ---- */
 
-struct doubt doubts_begin_round(struct doubts *t, uint64_t ino, uint64_t now_ns);
+struct doubt doubts_begin_round(struct doubts *t, uint64_t ino);
+/* The round is between reading the file's size and raising the kernel's to it. */
+void doubts_set_raising(struct doubts *t, uint64_t ino, bool is_raising);
+bool doubts_is_raising(struct doubts *t, uint64_t ino);
 /* Returns the waits that have ended. Unless @is_settled, the next call that waits starts a round.
  */
 [[nodiscard]] struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_settled);

@@ -23,3 +23,12 @@ def is_cached(path):
         os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         check(f.read(), "%s is empty" % path)
         return cached_pages(f.fileno()) > 0
+
+
+def read_through_cache(c, *hosts):
+    """Mounts @hosts with cache=pages, unless an earlier test of a shared cluster has."""
+    for k in hosts:
+        mark = os.path.join(c.dir, "cached-%d" % k)
+        if not os.path.exists(mark):
+            c.mount_with(k, "cache=pages")
+            open(mark, "w").close()

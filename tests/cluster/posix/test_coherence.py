@@ -5,7 +5,7 @@ import harness, memory
 from files import PAGE, read
 from harness import MOUNT, check, note, run, test, wait_until
 from kernels import kernel, require_cache_none
-from page_cache import cached_pages, write
+from page_cache import cached_pages, read_through_cache, write
 from ring import Ring
 
 
@@ -30,6 +30,7 @@ def with_cache_none_no_concurrent_read_is_wrong(c):
 
 @memory.test(limit=500)
 def no_cached_read_is_older_than_an_overwrite_that_has_returned(c):
+    read_through_cache(c, 1, 2, 3)
     coherence(c, 2, 0.3, "rewrite", "touch")
 
 
@@ -55,6 +56,7 @@ def a_mapping_and_sendfile_show_another_hosts_overwrite_without_any_call(c):
 
 @memory.test()
 def the_first_call_after_another_hosts_truncation_has_the_new_size(c):
+    read_through_cache(c, 1, 2, 3)
     writer = os.open(c.mnt(1, "cut"), os.O_WRONLY | os.O_CREAT)
     os.write(writer, b"x") # a descriptor of an empty file would bypass the page cache
     reader, local = os.open(c.mnt(2, "cut"), os.O_RDONLY), os.open(c.mnt(2, "cut"), os.O_WRONLY)
@@ -78,6 +80,7 @@ def the_first_call_after_another_hosts_truncation_has_the_new_size(c):
 
 @memory.test()
 def an_unchanged_file_is_read_from_the_page_cache_after_it_is_opened_again(c):
+    read_through_cache(c, 1, 2, 3)
     write(c.mnt(1, "kept"), b"x" * 100000)
     read(c.mnt(2, "kept"))
     with open(c.mnt(2, "kept"), "rb") as f:

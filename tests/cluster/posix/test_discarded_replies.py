@@ -45,11 +45,10 @@ def a_sparse_file_shrinks(c):
 
 
 @test(up=False)
-def fstat_does_not_undo_a_concurrent_ftruncate(c):
+def another_hosts_append_does_not_undo_a_later_ftruncate(c):
     fd, path = Files(allow_stalls(c).up(), "undone").open("plain")
-    grow(path)
     with Stalls(c, [path], ".size") as stalls:
-        stalls.start(os.fstat, fd)
+        stalls.start(grow, path)
         stalls.await_all()
         truncation = stalls.start(os.ftruncate, fd, 1)
         wait_until(lambda: os.stat(path).st_size == 1, 10, "the truncation is applied")
@@ -63,8 +62,7 @@ def fstat_does_not_undo_a_concurrent_ftruncate(c):
 def ftruncate_of_a_mapped_file_does_not_wait_for_a_blocked_notification(c):
     fd, path = Files(allow_stalls(c).up(), "blocked").open("plain")
     with mmap.mmap(fd, PAGE) as mapping, Stalls(c, [path], ".size") as stalls:
-        grow(path)
-        stalls.start(os.fstat, fd)
+        stalls.start(grow, path)
         stalls.await_all()
         mapping[0] = 1
         wait_until(stalls.start(os.ftruncate, fd, PAGE).done, 10, "ftruncate returns")

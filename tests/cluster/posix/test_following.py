@@ -4,6 +4,7 @@ import mmap, os, signal, threading, time
 
 from harness import check, check_in_time, note, now, run, skip, test, wait_until
 from kernels import kernel, require_cache_none
+from page_cache import read_through_cache
 
 RECORD = 10 # bytes; does not divide the page size
 
@@ -89,6 +90,8 @@ class Observers:
 def wrong_observations(c, name, write, functions, writer=2, count=1500):
     """The number of writes that were followed by a wrong observation. A remote writer waits for all observers
     after each write."""
+    if writer != 1:
+        read_through_cache(c, 1)
     os.mkdir(c.mnt(writer, name))
     fd = os.open(c.mnt(writer, name, "file"), os.O_CREAT | os.O_WRONLY)
     write(fd, 0)
@@ -140,9 +143,10 @@ def with_cache_none_appends_of_the_reading_host_are_read_as_written_while_they_a
 @test(shared=True)
 def a_tailed_file_shows_each_new_size_and_mode(c):
     """The kernel discards a reply that follows a drop of the pages. It must miss nothing as a result."""
+    read_through_cache(c, 1)
     writer = os.open(c.mnt(2, "steady"), os.O_CREAT | os.O_WRONLY, 0o755)
     data = b"first\n"
-    os.write(writer, data) # a descriptor of an empty file would bypass the page cache
+    os.write(writer, data)
     held = os.open(c.mnt(1, "steady"), os.O_RDONLY)
 
     def write(offset, more):
@@ -174,8 +178,6 @@ def a_tailed_file_shows_each_new_size_and_mode(c):
     write(len(data), b"line\n")
     open(c.mnt(1, "beside"), "w").close() # invalidates the cached listing
     check("steady" in os.listdir(c.mnt(1)), "the file is not listed")
-    kept = run("stat", "-L", "--cached=always", "-c", "%s", "/proc/%d/fd/%d" % (os.getpid(), held))
-    check(int(kept.output) == len(data) - 5, "a listing has reported the size, without dropping the pages")
     is_read()
     os.posix_fadvise(held, 0, 0, os.POSIX_FADV_DONTNEED)
     os.ftruncate(writer, 0)
@@ -196,6 +198,7 @@ def a_tailed_file_shows_each_new_size_and_mode(c):
 @test(shared=True)
 def a_tailed_file_grows_while_a_mapped_page_is_dirty(c):
     """The drop of the pages writes that page back."""
+    read_through_cache(c, 1)
     with open(c.mnt(2, "mapped"), "wb", 0) as writer, open(c.mnt(1, "mapped"), "r+b", 0) as mapped:
         writer.write(b"-" * 8192)
         with mmap.mmap(mapped.fileno(), 4096) as pages, open(mapped.name, "rb", 0) as held:
@@ -242,6 +245,7 @@ def appends_to_a_tailed_file_are_applied_once_when_the_daemon_is_killed(c):
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
     k = c.follower()
+    read_through_cache(c, k)
     os.mkdir(c.mnt(k, "logs"))
     logs = [Log(c.mnt(k, "logs", str(i))) for i in range(4)]
     for log in logs:

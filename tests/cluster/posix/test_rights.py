@@ -1,5 +1,5 @@
 """Callers whose credentials the daemon cannot read in the usual way, and attributes that another host has changed."""
-import ctypes, errno, fcntl, os, signal, struct, subprocess, threading
+import ctypes, errno, fcntl, os, struct, subprocess, threading
 
 from files import ACL_ACCESS, as_user, errno_of, fresh, mode_of, write
 from harness import check, run, test
@@ -130,20 +130,21 @@ def a_previous_owner_cannot_change_attributes_through_a_descriptor(c):
             check(error == errno.EPERM, "%s by the previous owner returns %d" % (name, error))
 
 
-def open_overtaken_by(change, here, flags):
-    """The errno of a user's open of f. A lease stops it between the kernel's check and OPEN, while @change runs."""
-    def change_and_release():
-        if signal.sigtimedwait([signal.SIGIO], 20):
-            change()
-        os.close(leased)
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGIO])
-    leased = os.open(here + "/f", os.O_RDONLY)
-    fcntl.fcntl(leased, fcntl.F_SETLEASE, fcntl.F_WRLCK)
-    thread = threading.Thread(target=change_and_release)
+def open_beside_writes(change, here, flags):
+    """The errno of a user's open of f after @change. Each write of a second thread voids the attribute replies."""
+    def overwrite():
+        while not is_done.is_set():
+            os.pwrite(fd, b"x", 0)
+    fd, is_done = os.open(here + "/f", os.O_WRONLY), threading.Event()
+    thread = threading.Thread(target=overwrite)
     thread.start()
-    error = as_user(USER, here, lambda: (os.close(leased), os.open("f", flags)), [GROUP])
-    thread.join()
-    return error
+    try:
+        change()
+        return as_user(USER, here, lambda: os.open("f", flags), [GROUP])
+    finally:
+        is_done.set()
+        thread.join()
+        os.close(fd)
 
 
 @test(shared=True)
@@ -166,11 +167,7 @@ def open_is_checked_against_the_permissions_that_another_host_has_just_set(c):
         write(here + "/f", b"")
         os.chown(here + "/f", 0, GROUP)
         os.chmod(here + "/f", 0o660)
-
-        def change_and_apply():
-            change(there + "/f")
-            os.stat(here + "/f")
-        error = open_overtaken_by(change_and_apply, here, flags)
+        error = open_beside_writes(lambda: change(there + "/f"), here, flags)
         check(error == expected, "case %d: open returns %d" % (i, error))
 
 
