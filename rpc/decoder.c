@@ -11,11 +11,14 @@
 #include "rpc/submitted.h"
 
 enum {
-    /* A p1b's pvalue has the most values: [[round, leader], slot, time, [node, epoch, sequence,
-     * low, bytes]] are 12; a holder is [node, life, left], a member of joined has 6. */
-    ELEMENTS_MAX = ENTRIES_MAX * 12 + MEMBERS_MAX * 6 + 64,
+    /* A p1b's pvalue, [[round, leader], slot, time, [node, epoch, sequence, low, bytes]], has 12
+     * values; a holder is [node, life, left], a member of joined has 6. */
+    P1B_ELEMENTS = ENTRIES_MAX * 12 + MEMBERS_MAX * 6,
+    FILES_ELEMENTS = REPORT_CHANGED_MAX * 3 + REPORT_USED_MAX * 4,
+    ELEMENTS_MAX = (P1B_ELEMENTS > FILES_ELEMENTS ? P1B_ELEMENTS : FILES_ELEMENTS) + 64,
     /* One chunk holds any message, and the lists that it points to. */
-    ZONE_SIZE = ELEMENTS_MAX * sizeof(msgpack_object) + ENTRIES_MAX * sizeof(struct pvalue) + 8192,
+    ZONE_SIZE = ELEMENTS_MAX * sizeof(msgpack_object) + ENTRIES_MAX * sizeof(struct pvalue) +
+                REPORT_USED_MAX * sizeof(struct used_file) + 8192,
 };
 
 struct decoder {

@@ -374,8 +374,8 @@ static bool make_current(struct job *job)
     struct forced_reply reply = {job->ino, c->caller, .until_ns = clock_now_ns() + DOUBTS_APPLY_NS};
     bool is_forced = has_forced_reply(c) && inode_refs_holds(f->config.inodes, job->ino);
     reply.ctime_ns = is_forced ? attr->ctime_ns : 0;
-    reply.end = end_of(job) > attr->size ? end_of(job) : 0;
-    if (!has_forced_reply(c) && end_of(job) == 0)
+    reply.end = end_of(job);
+    if (!has_forced_reply(c) && reply.end == 0)
         return false;
     if (is_forced || reply.end ? !doubts_on_forced(f->caches.doubts, reply, job->slot)
                                : doubts_is_overtaken(f->caches.doubts, job->ino, job->slot)) {
@@ -388,7 +388,7 @@ static bool make_current(struct job *job)
         pages_on_attributes(f->caches.pages, attr);
     if (is_forced && c->u.change.is_resent) /* its kept outcome may be old */
         doubts_add(f->caches.doubts, job->ino, DOUBT_ALL, 0);
-    if (reply.end)
+    if (reply.end > attr->size)
         doubts_add(f->caches.doubts, job->ino, (struct doubt){.may_be_large = true}, 0);
     return false;
 }

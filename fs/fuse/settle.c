@@ -59,18 +59,24 @@ static bool has_ctime(const struct statx *kernels, uint64_t ctime_ns)
     return time_to_ns(ctime) == ctime_ns;
 }
 
-/* Returns true if the kernel has applied the last reply for @ino that it cannot discard. */
-static bool has_applied_reply(struct frontend *f, uint64_t ino, const struct statx *kernels,
-                              const struct forced_reply *r)
+/* The kernel may not have applied a reply with attributes that it cannot discard. */
+static bool awaits_attributes(struct frontend *f, uint64_t ino, pid_t thread)
 {
-    if (r->ino != ino)
+    const struct forced_reply r = doubts_find_forced(f->caches.doubts, ino, thread, clock_now_ns());
+    return r.ino != 0 && r.end == 0;
+}
+
+/* Returns true if the kernel has yet to apply @r, which would undo a correction to @size. */
+static bool must_await(struct frontend *f, const struct forced_reply *r,
+                       const struct statx *kernels, uint64_t size)
+{
+    if (r->ino == 0 || r->is_suspect || (r->end != 0 && r->end <= size))
+        return false;
+    if (r->end != 0 ? kernels->stx_size < r->end
+                    : kernels->stx_blksize != FORCED_BLOCK_SIZE || !has_ctime(kernels, r->ctime_ns))
         return true;
-    bool has = r->end
-                   ? kernels->stx_size >= r->end
-                   : kernels->stx_blksize == FORCED_BLOCK_SIZE && has_ctime(kernels, r->ctime_ns);
-    if (has)
-        doubts_end_forced(f->caches.doubts, r);
-    return has;
+    (r->end != 0 ? doubts_on_lowered : doubts_end_forced)(f->caches.doubts, r);
+    return false;
 }
 
 /* A user namespace can hide the owner, but not the ctime that came with it. */
@@ -87,16 +93,17 @@ enum finding { IS_RIGHT, IS_WRONG, IS_CHANGING, IS_UNREACHABLE };
  * large. Its buffered writes are in neither the store nor a GETATTR reply. */
 static enum finding examine(struct frontend *f, uint64_t ino, struct doubt doubt, uint64_t *size)
 {
-    struct forced_reply forced = {};
+    const struct forced_reply forced = doubts_find_forced(f->caches.doubts, ino, 0, clock_now_ns());
     struct statx kernels;
     struct fs_attr attr;
-    doubts_find_forced(f->caches.doubts, ino, 0, clock_now_ns(), &forced);
     int rc = measure(f, ino, false, &kernels);
-    if (rc == -ETIMEDOUT || (rc == 0 && !has_applied_reply(f, ino, &kernels, &forced)))
-        return IS_CHANGING;
-    if (rc < 0 || look_read_attr(f->config.store, f->config.layer, ino, &attr, nullptr) < 0 ||
+    if (rc < 0)
+        return rc == -ETIMEDOUT ? IS_CHANGING : IS_UNREACHABLE;
+    if (look_read_attr(f->config.store, f->config.layer, ino, &attr, nullptr) < 0 ||
         streams_have(f->config.streams, ino, streams_first(f->config.streams)))
         return IS_UNREACHABLE;
+    if (must_await(f, &forced, &kernels, attr.size))
+        return IS_CHANGING;
     *size = kernels.stx_size;
     bool is_large = S_ISREG(attr.mode) && kernels.stx_size > attr.size;
     return is_large || (doubt.has_old_rights && !has_rights(&kernels, &attr)) ? IS_WRONG : IS_RIGHT;
@@ -163,8 +170,7 @@ static bool settle(struct frontend *f, uint64_t ino, struct doubt doubt)
 {
     if (!drop_pages(f, ino, doubt.from, doubt.to) && !await_inode(f, ino))
         return false;
-    if (doubt.may_be_large || doubt.has_old_rights ||
-        doubts_find_forced(f->caches.doubts, ino, 0, clock_now_ns(), nullptr))
+    if (doubt.may_be_large || doubt.has_old_rights || awaits_attributes(f, ino, 0))
         correct_for_round(f, ino, doubt);
     if (raise_size(f, ino))
         correct_for_round(f, ino, (struct doubt){});
@@ -284,7 +290,7 @@ static bool must_wait(struct frontend *f, const struct fs_attr *attr)
  * dropped the last page, or hide whether it has applied an earlier reply. */
 static bool must_void(struct frontend *f, const struct fs_attr *attr, pid_t thread)
 {
-    if (doubts_find_forced(f->caches.doubts, attr->ino, thread, clock_now_ns(), nullptr))
+    if (awaits_attributes(f, attr->ino, thread))
         return true;
     return S_ISREG(attr->mode) && (pages_are_worth_keeping(f->caches.pages, attr) ||
                                    (overlaps_may_have(&f->caches.overlaps, attr->ino) &&
@@ -352,9 +358,7 @@ bool settle_doubts_end(const struct read_op *op, uint64_t size)
     if (op->is_stale || (op->is_measured && op->measured_size <= size) || op->has_wrong_size)
         return false;
     return (doubts_find(f->caches.doubts, op->ino, &doubt) && doubt.may_be_large) ||
-           is_truncating(f, op->ino) ||
-           doubts_find_forced(f->caches.doubts, op->ino, fuse_req_ctx(op->fuse)->pid,
-                              clock_now_ns(), nullptr);
+           is_truncating(f, op->ino) || awaits_attributes(f, op->ino, fuse_req_ctx(op->fuse)->pid);
 }
 
 static void lower_size(struct job *job)

@@ -22,6 +22,7 @@ struct bundle {
 };
 
 constexpr struct bundle UNKNOWN = {true, DOUBT_ALL, .first_slot = 1};
+constexpr struct bundle TOO_LARGE = {true, {.may_be_large = true}, .first_slot = UINT64_MAX};
 
 /* An inode with doubts, or an inherited one that has been settled. */
 struct doubted {
@@ -218,7 +219,7 @@ void doubts_on_forget(struct doubts *t, uint64_t ino)
     if (t->host.is_held(t->host.context, ino)) /* a lookup has come in between */
         return;
     if (t->forced[ino % FORCED_REPLIES].ino == ino)
-        t->forced[ino % FORCED_REPLIES].ino = 0;
+        t->forced[ino % FORCED_REPLIES] = (struct forced_reply){};
     if (d) {
         d->is_forgotten = true;
         proceed(t, d);
@@ -276,35 +277,66 @@ bool doubts_await(struct doubts *t, uint64_t ino, struct doubt_wait *wait)
 
 /* ---- replies that the kernel never discards ---- */
 
+static struct forced_reply *forced_at(struct doubts *t, uint64_t ino)
+{
+    return &t->forced[ino % FORCED_REPLIES];
+}
+
+static void remove_forced(struct doubts *t, struct forced_reply *r)
+{
+    const struct forced_reply removed = *r;
+    *r = (struct forced_reply){};
+    if (removed.is_suspect)
+        add(t, removed.ino, TOO_LARGE, false, true);
+}
+
 bool doubts_on_forced(struct doubts *t, struct forced_reply reply, uint64_t slot)
 {
     LOCK_UNTIL_RETURN(t);
     if (is_overtaken(t, reply.ino, slot))
         return false;
-    t->forced[reply.ino % FORCED_REPLIES] = reply;
+    remove_forced(t, forced_at(t, reply.ino));
+    *forced_at(t, reply.ino) = reply;
     return true;
 }
 
-bool doubts_find_forced(struct doubts *t, uint64_t ino, pid_t thread, uint64_t now_ns,
-                        struct forced_reply *reply)
+struct forced_reply doubts_find_forced(struct doubts *t, uint64_t ino, pid_t thread,
+                                       uint64_t now_ns)
 {
     LOCK_UNTIL_RETURN(t);
-    struct forced_reply *r = &t->forced[ino % FORCED_REPLIES];
-    if (r->ino != ino)
-        return false;
-    if (now_ns >= r->until_ns || (thread != 0 && thread == r->thread))
-        r->ino = 0;
-    if (reply)
-        *reply = *r;
-    return r->ino != 0;
+    struct forced_reply *r = forced_at(t, ino);
+    if (r->ino == ino && (now_ns >= r->until_ns || (thread != 0 && thread == r->thread)))
+        remove_forced(t, r);
+    return r->ino == ino ? *r : (struct forced_reply){};
+}
+
+static bool is_same(const struct forced_reply *a, const struct forced_reply *b)
+{
+    return a->ino == b->ino && a->until_ns == b->until_ns;
 }
 
 void doubts_end_forced(struct doubts *t, const struct forced_reply *reply)
 {
     LOCK_UNTIL_RETURN(t);
-    struct forced_reply *r = &t->forced[reply->ino % FORCED_REPLIES];
-    if (r->ino == reply->ino && r->until_ns == reply->until_ns)
-        r->ino = 0;
+    if (is_same(forced_at(t, reply->ino), reply))
+        remove_forced(t, forced_at(t, reply->ino));
+}
+
+void doubts_on_lowered(struct doubts *t, const struct forced_reply *reply)
+{
+    LOCK_UNTIL_RETURN(t);
+    forced_at(t, reply->ino)->is_suspect |= is_same(forced_at(t, reply->ino), reply);
+}
+
+void doubts_tick(struct doubts *t, uint64_t now_ns)
+{
+    LOCK_UNTIL_RETURN(t);
+    for (struct forced_reply *r = t->forced; r < t->forced + FORCED_REPLIES; r++) {
+        if (r->is_suspect && now_ns >= r->until_ns)
+            remove_forced(t, r);
+        else if (r->is_suspect)
+            add(t, r->ino, TOO_LARGE, false, true);
+    }
 }
 
 /* ---- rounds ---- */
@@ -361,6 +393,8 @@ struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_sett
     struct doubt_wait *ended = take_waits(d, d->rounds, nullptr);
     if (!is_settled)
         d->next = join(d->next, d->running);
+    if (forced_at(t, ino)->ino == ino && forced_at(t, ino)->is_suspect)
+        d->next = join(d->next, TOO_LARGE);
     d->running = (struct bundle){};
     d->is_started = false;
     d->asked_ns = 0;

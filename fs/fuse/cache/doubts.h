@@ -90,14 +90,20 @@ struct forced_reply {
     uint64_t ctime_ns; /* of a reply with attributes; otherwise 0 */
     uint64_t end;      /* a WRITE raises the kernel's size to this; otherwise 0 */
     uint64_t until_ns;
+    bool is_suspect; /* see doubts_on_lowered() */
 };
 /* Call it before @reply is sent. Returns false, and records nothing, if doubts_is_overtaken(). */
 [[nodiscard]] bool doubts_on_forced(struct doubts *t, struct forced_reply reply, uint64_t slot);
-/* Returns true if the kernel may not have applied such a reply for @ino yet, and then sets *@reply
- * unless it is nullptr. @thread, which may be 0, has sent a request, and has applied its own. */
-bool doubts_find_forced(struct doubts *t, uint64_t ino, pid_t thread, uint64_t now_ns,
-                        struct forced_reply *reply);
+/* Returns the last such reply for @ino, if the kernel may not have applied it yet; otherwise zeros.
+ * @thread, which may be 0, has sent a request, and has therefore applied its own. */
+struct forced_reply doubts_find_forced(struct doubts *t, uint64_t ino, pid_t thread,
+                                       uint64_t now_ns);
 void doubts_end_forced(struct doubts *t, const struct forced_reply *reply);
+/* The size is lowered below the end of the WRITE @reply. Nothing shows whether the kernel has
+ * applied that, so the size stays in doubt, and doubts_tick() repeats the round until the reply's
+ * time is over. */
+void doubts_on_lowered(struct doubts *t, const struct forced_reply *reply);
+void doubts_tick(struct doubts *t, uint64_t now_ns);
 
 /* ---- rounds ---- */
 

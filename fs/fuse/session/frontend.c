@@ -552,6 +552,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
         frontend_recall(f);
     f->caches.last_tick_ns = now_ns;
     frontend_cache_wake(f);
+    doubts_tick(f->caches.doubts, now_ns);
     fallback_tick(f, now_ns);
     overdue_tick(f, now_ns);
     if (f->config.timeo_ns > 0)
