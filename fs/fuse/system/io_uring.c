@@ -32,6 +32,8 @@ struct uring_descriptor {
     uint64_t requests, recent[RECENT_MAX]; /* their number, and the latest offsets */
     uint64_t short_count;
     struct short_read short_reads[SHORT_READS_MAX];
+    bool has_lost_short_read; /* so that any request may be a continuation */
+    bool has_uring_read;
     uint64_t parts_start, parts_end; /* of the latest adjacent requests that may be one read */
     pid_t final_thread;              /* the kernel will not continue its current read */
     int fd;                          /* its number in a submission entry, or -1 */
@@ -39,7 +41,7 @@ struct uring_descriptor {
 
 /* What the earlier requests of its descriptor say about a request. */
 struct history {
-    bool is_first, repeats_previous, repeats_recent;
+    bool is_first, repeats_previous, repeats_recent, has_lost_short_read;
     bool follows_part; /* it may belong to the same read */
     bool may_continue; /* a short read */
     int fd;            /* as in struct uring_descriptor */
@@ -161,6 +163,7 @@ static bool record(struct uring_guard *g, const struct direct_io *io, struct his
     for (size_t i = 0; i < RECENT_MAX && i < d->requests; i++)
         h->repeats_recent |= d->recent[i] == io->offset;
     h->follows_part = io->offset > 0 && io->offset == d->parts_end;
+    h->has_lost_short_read = d->has_lost_short_read;
     h->may_continue = io->is_read && find_continued(d, io);
     d->recent[d->requests++ % RECENT_MAX] = io->offset;
     if (d->final_thread == io->thread)
@@ -172,8 +175,10 @@ static void record_final(struct uring_guard *g, const struct direct_io *io)
 {
     LOCK_UNTIL_RETURN(g);
     struct uring_descriptor *d = find(g, io->handle);
-    if (d)
-        d->final_thread = io->thread;
+    if (!d)
+        return;
+    d->final_thread = io->thread;
+    d->has_lost_short_read &= d->has_uring_read;
 }
 
 static void record_uring_read(struct uring_guard *g, const struct direct_io *io,
@@ -186,6 +191,7 @@ static void record_uring_read(struct uring_guard *g, const struct direct_io *io,
     struct short_read *continued = verdict == URING_AT_END ? find_continued(d, io) : nullptr;
     if (continued)
         continued->missing = 0;
+    d->has_uring_read = true;
     if (fd >= 0)
         d->fd = fd;
     if (verdict != URING_PROCEED || !is_part(io))
@@ -203,12 +209,13 @@ void uring_on_short_read(struct uring_guard *g, const struct direct_io *io, uint
         return;
     bool follows_part =
         d->parts_start < io->offset && io->offset + (is_part(io) ? io->size : 0) == d->parts_end;
-    if (size > 0 || follows_part)
-        d->short_reads[d->short_count++ % SHORT_READS_MAX] = (struct short_read){
-            .first = follows_part ? d->parts_start : io->offset,
-            .last = io->offset,
-            .missing = io->size - size,
-        };
+    if (size > 0 || follows_part) {
+        struct short_read *r = &d->short_reads[d->short_count++ % SHORT_READS_MAX];
+        d->has_lost_short_read |= r->missing > 0;
+        *r = (struct short_read){.first = follows_part ? d->parts_start : io->offset,
+                                 .last = io->offset,
+                                 .missing = io->size - size};
+    }
     d->parts_end = 0;
 }
 
@@ -253,7 +260,7 @@ static enum uring_verdict judge_read(struct uring_guard *g, const struct direct_
 static bool is_suspect(const struct direct_io *io, const struct history *h)
 {
     uint64_t position;
-    return h->repeats_recent || h->may_continue || is_part(io) ||
+    return h->repeats_recent || h->may_continue || h->has_lost_short_read || is_part(io) ||
            (h->fd >= 0 && caller_position(io->thread, h->fd, io->ino, &position) &&
             position == io->offset);
 }

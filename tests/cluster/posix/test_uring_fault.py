@@ -318,8 +318,8 @@ def explicit_offsets_work_in_a_deep_queue(c):
         ring = Deep()
         for size in 10, 64, 4096, 64:
             offsets = random.choices(range(0, 120, 20), k=ring.depth)
-            results = ring.read_all(fd, size, offsets)
-            check(results == [LOG[offset:][:size] for offset in offsets], "%s return %s" % (offsets, results))
+            for offset, result in zip(offsets, ring.read_all(fd, size, offsets)):
+                check(result == LOG[offset:][:size], "%d bytes at %d are %r" % (size, offset, result))
         ring.close()
 
 
@@ -380,6 +380,7 @@ def a_read_at_the_position_is_found_after_other_reads_of_its_descriptor(c):
 @test(nodes=1, up=False)
 def the_continuation_of_each_short_read_fails(c):
     start(c)
+    writable = create(c, "probe")[1]
     for fd in open_readers(c):
         ring, offsets = Inline(), (10, 20, 20)
         for offset in offsets:
@@ -387,7 +388,7 @@ def the_continuation_of_each_short_read_fails(c):
         ring.close()
         for offset in range(50, 70):
             os.pread(fd, 1, offset)
-        for offset in offsets:
+        for offset in () if loses_offset(writable) else offsets: # a faulty kernel has sent them
             check(continuation(fd, 8192, 8192 - len(LOG[offset:]), offset) == errno.EINTR, "the data is repeated")
 
 
