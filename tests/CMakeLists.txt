@@ -205,8 +205,8 @@ foreach(what "exhaust --alive" mutants)
   add_test(NAME exhaust_claims_${stem} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/claims.py ${arguments})
   set_tests_properties(exhaust_claims_${stem} PROPERTIES LABELS exhaust TIMEOUT 1800)
 endforeach()
-# The same two checks for the models of exclusive quotas and the kernel cache.
-foreach(model ownership kernel)
+# The same two checks for the models of exclusive quotas, the kernel cache and settling.
+foreach(model ownership kernel settling)
   foreach(what exhaust mutants)
     add_test(NAME exhaust_${model}_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/${model}.py ${what})
     set_tests_properties(exhaust_${model}_${what} PROPERTIES LABELS exhaust TIMEOUT 1800)
