@@ -139,12 +139,6 @@ set_property(TEST ${as_other_users} unit_fstab APPEND PROPERTY LABELS needs-user
 set_property(TEST ${as_other_users} unit_browse unit_delivery unit_dropper unit_frontend_lock unit_frontend_pause
   unit_frontend_syncfs unit_frontend_writebehind unit_host_memory APPEND PROPERTY LABELS needs-mount)
 paxfs_tests(model CRITERION)
-# A library of its own, so that the search is optimised in every build.
-file(GLOB page_cache CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/model/page_cache/*.c)
-add_library(page_cache_model OBJECT ${page_cache})
-target_compile_options(page_cache_model PRIVATE -O2)
-target_link_libraries(page_cache_model PRIVATE fuse)
-target_link_libraries(model_page_cache PRIVATE page_cache_model)
 # The simulated host has its own clock, and can fail or be killed at any commit.
 target_link_options(model_writebehind PRIVATE -Wl,--wrap=clock_now_ns,--wrap=mdb_txn_commit)
 if("address" IN_LIST PAXFS_SANITIZE) # the default number of histories would take too long
@@ -192,10 +186,6 @@ foreach(source IN LISTS explorers)
   set_tests_properties(${name} PROPERTIES LABELS exhaust TIMEOUT 1800
     FAIL_REGULAR_EXPRESSION "Sanitizer:|runtime error:")
 endforeach()
-
-add_dependencies(tests_exhaust model_page_cache)
-add_test(NAME exhaust_page_cache COMMAND model_page_cache)
-set_tests_properties(exhaust_page_cache PROPERTIES LABELS exhaust TIMEOUT 1800 ENVIRONMENT PAXFS_DEEPER=1)
 
 # The model of claims: every history is correct with all rules, and each rule has a history that fails
 # without it.
