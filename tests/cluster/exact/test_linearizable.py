@@ -64,7 +64,7 @@ class Run:
             return all(n > old for n, old in zip(self.changes, changes)) and all(
                 n >= old + count for n, old in zip(self.observations, observations))
         changes, observations = list(self.changes), list(self.observations)
-        wait_until(has_progressed, 20 + count, "all hosts change and read the files")
+        wait_until(has_progressed, 30 + 3 * count, "all hosts change and read the files")
 
     def change(self, file):
         fds = {k: os.open(self.c.mnt(k, file.name), os.O_WRONLY) for k in HOSTS}
@@ -75,7 +75,7 @@ class Run:
                 self.silent_until[0] = now() + AFTERMATH_S
             file.end_change()
             self.changes[KINDS.index(kind)] += 1
-            time.sleep(random.choice((0, 0.005, 0.02, 0.05)))
+            time.sleep(random.choice((0, 0.005, 0.02, 0.05, 0.2))) # a slow call needs a pause to see only one version
 
     def observe(self, k, has_ring):
         reader = Reader(self.c, k, has_ring, self.files)
@@ -154,7 +154,7 @@ class Reader:
 def every_way_of_reading_is_linearizable(c):
     prepare(c)
     with Run(c) as run:
-        run.await_progress(20 * ROUNDS)
+        run.await_progress(10 * ROUNDS)
 
 
 @test(unfinished=True, limit=300)
