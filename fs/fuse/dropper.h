@@ -63,6 +63,7 @@ struct job {
     uint64_t slot;         /* the outcome has all changes of other hosts through this one */
     uint64_t from, to;     /* the bytes to drop */
     bool is_held;          /* it has left the thread that had the outcome */
+    bool is_outdated;      /* the outcome has an older size than the file */
     _Atomic bool *is_used; /* of its place among the kept outcomes; nullptr: it has none */
     struct current_pages *current_pages; /* of that place, or nullptr */
 };

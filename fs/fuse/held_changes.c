@@ -65,8 +65,9 @@ static void keep_at(struct job *job, size_t i)
     if (kept->call == job->call->request.call)
         return;
     kept->call = 0;
-    if (job->current_pages)
-        *job->current_pages = (struct current_pages){};
+    /* After the first stage, no page lacks the change. */
+    for (size_t k = 0; job->current_pages && k < ARRAY_COUNT(job->current_pages->bits); k++)
+        job->current_pages->bits[k] = job->stage > 1 ? UINT8_MAX : 0;
     kept->outcome = job->outcome;
     kept->call = job->call->request.call;
 }
@@ -158,7 +159,9 @@ static bool plan_drop(struct job *job)
     if (pages == CHANGE_WRITES_CACHED ? c->u.change.locks_no_page
                                       : pages_are_readable(f->caches.pages, job->ino))
         return true;
-    doubts_add(f->caches.doubts, job->ino, (struct doubt){.from = job->from, .to = job->to}, 0);
+    /* If nobody can read the pages, all go, so that later writes find none. */
+    const struct doubt all = {.to = UINT64_MAX}, written = {.from = job->from, .to = job->to};
+    doubts_add(f->caches.doubts, job->ino, pages == CHANGE_WRITES_DIRECT ? all : written, 0);
     return false;
 }
 
@@ -356,10 +359,17 @@ static void read_again(struct job *job)
 {
     const struct frontend_config *config = &job->call->frontend->config;
     struct fs_attr attr;
+    uint64_t size = job->outcome.attr.size;
     if (look_read_attr(config->store, config->layer, job->ino, &attr, &job->slot) == 0)
         job->outcome.attr = attr;
     else
         job->slot = UINT64_MAX;
+    /* The kernel removes truncated pages only beyond the size in the reply. A round raises it. */
+    if (job->call->u.change.pages == CHANGE_TRUNCATES && job->outcome.attr.size > size &&
+        pages_exist(job->call->frontend->caches.pages, job->ino)) {
+        job->outcome.attr.size = size;
+        job->is_outdated = true;
+    }
     job->stage--;
     continue_stages(job);
 }
@@ -386,7 +396,7 @@ static bool make_current(struct job *job)
     c->u.change.is_forced = is_forced;
     if (is_forced)
         pages_on_attributes(f->caches.pages, attr);
-    if (is_forced && c->u.change.is_resent) /* its kept outcome may be old */
+    if (is_forced && (c->u.change.is_resent || job->is_outdated))
         doubts_add(f->caches.doubts, job->ino, DOUBT_ALL, 0);
     if (reply.end > attr->size)
         doubts_add(f->caches.doubts, job->ino, (struct doubt){.may_be_large = true}, 0);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/assert.h"
@@ -150,42 +151,56 @@ static bool await_inode(struct frontend *f, uint64_t ino)
     return false;
 }
 
-/* Returns true if a truncation has come in between, so that the size may now be too large. */
-static bool raise_size(struct frontend *f, uint64_t ino)
+/* Returns the size of a regular file, or 0. */
+static uint64_t size_of(const struct frontend *f, uint64_t ino)
 {
-    struct fs_attr raised, now;
-    doubts_set_raising(f->caches.doubts, ino, true);
-    bool raises = look_read_attr(f->config.store, f->config.layer, ino, &raised, nullptr) == 0 &&
-                  S_ISREG(raised.mode) && raised.size > 0;
-    if (raises)
-        kernel_raise_size(&f->inodes, ino, raised.size);
-    doubts_set_raising(f->caches.doubts, ino, false);
-    return raises && look_read_attr(f->config.store, f->config.layer, ino, &now, nullptr) == 0 &&
-           now.size < raised.size;
+    struct fs_attr attr;
+    int rc = look_read_attr(f->config.store, f->config.layer, ino, &attr, nullptr);
+    return rc == 0 && S_ISREG(attr.mode) ? attr.size : 0;
 }
 
-/* The pages are dropped before the size is raised, because the last one is padded with zeros.
+/* Raises the kernel's size to at most @limit. Returns true if a truncation has come in between, so
+ * that it may now be too large. */
+static bool raise_size(struct frontend *f, uint64_t ino, uint64_t limit)
+{
+    doubts_set_raising(f->caches.doubts, ino, true);
+    uint64_t size = size_of(f, ino);
+    size = MIN(size, limit);
+    if (size > 0)
+        kernel_raise_size(&f->inodes, ino, size);
+    doubts_set_raising(f->caches.doubts, ino, false);
+    return size > 0 && size_of(f, ino) < size;
+}
+
+/* The last page is padded with zeros, so the size is raised only as far as the pages are dropped.
  * Returns false if the kernel lacks the inode, which a reply with old attributes may yet create. */
 static bool settle(struct frontend *f, uint64_t ino, struct doubt doubt)
 {
-    if (!drop_pages(f, ino, doubt.from, doubt.to) && !await_inode(f, ino))
+    struct doubt latest = doubt;
+    uint64_t size = size_of(f, ino);
+    doubts_find(f->caches.doubts, ino, &latest);
+    if (!drop_pages(f, ino, latest.from, latest.to) && !await_inode(f, ino))
         return false;
     if (doubt.may_be_large || doubt.has_old_rights || awaits_attributes(f, ino, 0))
         correct_for_round(f, ino, doubt);
-    if (raise_size(f, ino))
+    if (size > 0 && raise_size(f, ino, size))
         correct_for_round(f, ino, (struct doubt){});
     return true;
 }
 
-static void run_round(struct frontend *f, uint64_t ino, uint64_t)
+static void continue_waits(struct doubt_wait *ended)
 {
-    bool is_settled = settle(f, ino, doubts_begin_round(f->caches.doubts, ino));
-    struct doubt_wait *ended = doubts_end_round(f->caches.doubts, ino, is_settled);
     for (struct doubt_wait *next; ended; ended = next) {
         struct job *job = container_of(ended, struct job, doubt);
         next = ended->next;
         job_continue(job, job->next);
     }
+}
+
+static void run_round(struct frontend *f, uint64_t ino, uint64_t)
+{
+    bool is_settled = settle(f, ino, doubts_begin_round(f->caches.doubts, ino));
+    continue_waits(doubts_end_round(f->caches.doubts, ino, is_settled));
     dropper_tell_hosts(f);
 }
 
@@ -265,6 +280,12 @@ bool settle_holds(struct job *job, job_fn *next)
     call_leave_open(c);
     request_set_wait(&c->request, WAIT_PAGES);
     return doubts_await(f->caches.doubts, job->ino, &job->doubt);
+}
+
+void settle_on_pause(struct frontend *f)
+{
+    if (!f->kernel.can_repeat)
+        continue_waits(doubts_take_waits(f->caches.doubts));
 }
 
 bool settle_holds_lock(struct call *c, resume_fn *resume)
@@ -408,9 +429,11 @@ uint64_t frontend_announced(const struct frontend *f)
     return doubts_announced_slot(f->caches.doubts);
 }
 
+/* A drop writes the modified pages back, and they would be lost if that timed out. */
 void frontend_drop_pages(struct frontend *f, uint64_t ino)
 {
-    if (is_open(f, ino) && pages_are_droppable(f->caches.pages, ino))
+    bool may_lose = f->config.timeo_ns > 0 && pages_may_be_dirty(f->caches.pages, ino);
+    if (!may_lose && is_open(f, ino) && pages_are_droppable(f->caches.pages, ino))
         write_back_file(f, ino, nullptr, 0);
 }
 

@@ -23,6 +23,8 @@ void settle_soon(struct frontend *f, uint64_t ino);
 
 /* Continues with @next once job->ino is settled. Returns false, and does nothing, if it is now. */
 [[nodiscard]] bool settle_holds(struct job *job, job_fn *next);
+/* Ends those waits during a pause, unless the next daemon can get their requests. */
+void settle_on_pause(struct frontend *f);
 /* The lock @c is granted. Returns true if @resume will reply. */
 [[nodiscard]] bool settle_holds_lock(struct call *c, resume_fn *resume);
 /* Sends the reply of @op, which reports attributes or opens a file, now or after a round. */

@@ -74,11 +74,9 @@ static bool is_slow_to_ask(const struct host *h)
            lease_refusal_of(driver_view(h->driver)->lease_refusals, h->self) != LEASE_NOT_REFUSED;
 }
 
-void settling_drain(struct settling *s)
+static void send_reports(struct settling *s)
 {
     struct host *h = s->host;
-    if (!exchange_is_due(s->exchange))
-        return;
     const struct exchange_host host = {.context = h,
                                        .is_excused = is_excused(s),
                                        .volunteers = !h->mount.frontend || is_slow_to_ask(h),
@@ -89,6 +87,12 @@ void settling_drain(struct settling *s)
     uint64_t owed = exchange_owed_slot(s->exchange);
     if (owed != 0 && h->driver && !room_is_paused(h))
         driver_on_report(h->driver, owed);
+}
+
+void settling_drain(struct settling *s)
+{
+    if (exchange_is_due(s->exchange))
+        send_reports(s);
 }
 
 /* Nobody waits for an excused host, so it drops the pages of the files that others change. */
@@ -110,14 +114,14 @@ void settling_on_message(void *settling, uint32_t seat, const struct peer_messag
 /* ---- whether this host can settle ---- */
 
 /* While a majority hears this host, every writer knows a member that does, and waits. */
-static void watch_links(struct settling *s, uint32_t mutual)
+static void watch_links(struct settling *s, uint32_t mutual, uint64_t now_ns)
 {
     const struct host *h = s->host;
     uint32_t voters = roster_voters(h);
     mutual |= h->self < MEMBERS_MAX ? UINT32_C(1) << h->self : 0;
     bool is_connected = 2 * __builtin_popcount(mutual & voters) >= __builtin_popcount(voters);
-    s->is_cut_off = !is_connected && s->was_connected;
-    s->was_connected |= is_connected;
+    s->has_dialled |= is_connected || now_ns >= h->started_ns + EXCHANGE_LEASE_NS;
+    s->is_cut_off = !is_connected && s->has_dialled;
 }
 
 static void watch_store(struct settling *s, uint64_t now_ns)
@@ -146,7 +150,7 @@ void settling_tick(void *settling)
     uint32_t heard_by_others;
     uint64_t now_ns = clock_now_ns();
     bool was_excused = s->was_excused;
-    watch_links(s, transport_mutual(h->transport, now_ns, &heard_by_others));
+    watch_links(s, transport_mutual(h->transport, now_ns, &heard_by_others), now_ns);
     if (h->mount.frontend)
         watch_store(s, now_ns);
     s->was_excused = is_excused(s);
@@ -155,5 +159,7 @@ void settling_tick(void *settling)
         frontend_drop_all_pages(h->mount.frontend);
     }
     tell_members(s, heard_by_others, now_ns);
+    if (s->was_excused != was_excused)
+        send_reports(s);
     settling_drain(s);
 }

@@ -11,7 +11,7 @@ struct settling {
     struct exchange *exchange;
     bool is_begun; /* the feature level has the reports */
 
-    bool was_connected, is_cut_off;
+    bool has_dialled, is_cut_off;
     uint64_t debt_slot, debt_ns; /* another host has waited since then for this slot; 0: none */
     uint64_t announced, announced_ns;
     bool is_behind, is_stuck;

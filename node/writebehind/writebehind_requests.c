@@ -364,6 +364,7 @@ static struct step start(struct writebehind *w, struct request *r)
         return wait_for(w, r, WAIT_BUFFER);
     case STREAM_ENDS:
         r->was_ahead = true;
+        r->passing.barrier = claimer_barrier(&w->claimer);
         return end_with(0);
     case STREAM_CONTINUES:
         break;

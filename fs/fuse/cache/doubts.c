@@ -403,12 +403,19 @@ struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_sett
     return ended;
 }
 
-struct doubt_wait *doubts_close(struct doubts *t)
+struct doubt_wait *doubts_take_waits(struct doubts *t)
 {
     struct doubt_wait *ended = nullptr;
     LOCK_UNTIL_RETURN(t);
-    t->is_closed = true;
     for (struct doubted *d = t->inodes; d; d = d->hh.next)
         ended = take_waits(d, UINT64_MAX, ended);
     return ended;
+}
+
+struct doubt_wait *doubts_close(struct doubts *t)
+{
+    pthread_mutex_lock(&t->lock);
+    t->is_closed = true;
+    pthread_mutex_unlock(&t->lock);
+    return doubts_take_waits(t);
 }

@@ -114,7 +114,9 @@ bool doubts_is_raising(struct doubts *t, uint64_t ino);
 /* Returns the waits that have ended. Unless @is_settled, the next call that waits starts a round.
  */
 [[nodiscard]] struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_settled);
-/* No round will run any more. Returns all waits, and refuses later ones. */
+/* Ends and returns all waits. */
+[[nodiscard]] struct doubt_wait *doubts_take_waits(struct doubts *t);
+/* The same when no round will run any more. Refuses later waits. */
 [[nodiscard]] struct doubt_wait *doubts_close(struct doubts *t);
 
 #endif

@@ -402,6 +402,8 @@ enum frontend_pause frontend_pause(struct frontend *f, bool on)
         !atomic_load(&f->threads.is_paused))
         return FRONTEND_ANSWERS;
     atomic_store(&f->threads.is_paused, on);
+    if (on)
+        settle_on_pause(f);
     bool are_parked = workers_park(f);
     enum frontend_pause pause = are_parked ? judge_calls(f) : FRONTEND_ANSWERS;
     if (f->config.kept) /* at the end of a pause workers go on, be it that all are still parked */

@@ -200,7 +200,7 @@ int gauge_measure(struct gauge *g, const struct gauge_target *target, bool refre
                   struct statx *result)
 {
     int rc = measure(g, target, refreshes, result);
-    if (rc < 0 && !g->is_recognized && !atomic_exchange(&g->has_warned, true))
+    if (rc < 0 && (rc == -ENODEV || !g->is_recognized) && !atomic_exchange(&g->has_warned, true))
         log_event(LOG_WARN, "event=gauge_failed error=\"%s\"", strerror(-rc));
     return rc == 0 && result->stx_ino != target->ino ? -ESTALE : rc;
 }

@@ -56,7 +56,7 @@ static int enter_copy(struct server *s)
     struct statx st;
     s->copy = open_tree(AT_FDCWD, s->mount.dir, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | NO_DETOUR);
     if (s->copy < 0)
-        return errno == EPERM || errno == ENOSYS ? -EPERM : -ENODEV;
+        return errno == ENOENT ? -ENODEV : -EPERM; /* an unbindable mount has no copy either */
     if (statx(s->copy, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) < 0 || !is_ours(&st))
         return -ENODEV;
     return fchdir(s->copy) < 0 ? -errno : 0;
