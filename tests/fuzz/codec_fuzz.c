@@ -68,7 +68,7 @@ static void unwrap(struct decoder *decoder, struct peer_message *m)
     int rc = codec_unwrap(decoder, m);
     ASSERT(rc == 0 || rc == -EBADMSG || rc == -ENOENT);
     if (rc == 0) {
-        ASSERT(m->kind == PEER_PAXOS);
+        ASSERT(m->kind == PEER_PAXOS || m->kind == PEER_FILES);
         reached.unwrapped_relays++;
         decode_again(m);
     }

@@ -232,6 +232,35 @@ Test(apply_attr, a_change_of_permissions_is_reported_alone)
     cr_expect_eq(f.change_count, 0);
 }
 
+static bool reports_rights(void)
+{
+    for (uint32_t i = 0; i < f.change_count; i++)
+        if (f.changes[i].kind == FS_RIGHTS_SET && f.changes[i].ino == file)
+            return true;
+    return false;
+}
+
+Test(apply_attr, a_change_of_a_special_bit_is_reported)
+{
+    static const uint32_t modes[] = {04755, 06755, 07755, 0755};
+    op_chmod(&f, file, 0755);
+    for (size_t i = 0; i < ARRAY_COUNT(modes); i++) {
+        op_chmod(&f, file, modes[i]);
+        cr_expect(reports_rights(), "mode %o", modes[i]);
+    }
+}
+
+Test(apply_attr, a_write_reports_permissions_only_if_it_clears_a_bit)
+{
+    op_chmod(&f, file, 04755);
+    op_write(&f, file, 0, "x", 1, 0);
+    cr_expect_not(reports_rights());
+    op_write(&f, file, 0, "x", 1, FS_WRITE_KILL_PRIV);
+    cr_expect(reports_rights());
+    op_write(&f, file, 0, "x", 1, FS_WRITE_KILL_PRIV);
+    cr_expect_not(reports_rights());
+}
+
 Test(apply_attr, a_previous_owner_may_only_clear_suid_and_sgid)
 {
     teardown();

@@ -1,5 +1,6 @@
-/* The notifications of fs/fuse/frontend_pages.h, on a real mount that opens files as before Linux
- * 6.6. scripts/kernels runs the cluster tests on such a kernel. */
+/* The drops, rounds and held replies of fs/fuse/dropper.h, settle.h and held_changes.h, on a real
+ * mount that opens files as before Linux 6.6. scripts/kernels runs the cluster tests on such a
+ * kernel. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -17,7 +18,7 @@
 #include "base/assert.h"
 #include "fs/command.h"
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/held_changes.h"
 #include "fs/fuse/cache/kernel_inodes.h"
 #include "tests/support/local_backend.h"
 
@@ -75,11 +76,29 @@ static uint64_t fill(size_t size)
     return st.st_ino;
 }
 
-static uint64_t cached_size(void)
+static struct statx cached_attributes(void)
 {
     struct statx st;
-    cr_assert_eq(statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st), 0);
-    return st.stx_size;
+    cr_assert_eq(statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &st), 0);
+    return st;
+}
+
+static uint64_t cached_size(void)
+{
+    return cached_attributes().stx_size;
+}
+
+static void await_settled(uint64_t ino)
+{
+    while (doubts_find(local_backend_frontend(backend)->caches.doubts, ino, nullptr))
+        usleep(100);
+}
+
+static bool is_resident(void *page)
+{
+    unsigned char state;
+    cr_assert_eq(mincore(page, PAGE, &state), 0);
+    return state & 1;
 }
 
 Test(dropper, only_the_pages_of_the_range_are_dropped)
@@ -104,19 +123,17 @@ Test(dropper, raising_the_size_changes_no_byte)
     char *map = mmap(NULL, 100, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     cr_assert_neq(map, MAP_FAILED);
     map[99] = 'x';
-    kernel_extend(&local_backend_frontend(backend)->inodes, ino, 100);
+    kernel_raise_size(&local_backend_frontend(backend)->inodes, ino, 100);
     cr_expect(pread(file, &byte, 1, 99) == 1 && byte == 'x');
     munmap(map, 100);
-    kernel_extend(&local_backend_frontend(backend)->inodes, ino, 5000);
+    kernel_raise_size(&local_backend_frontend(backend)->inodes, ino, 5000);
     cr_expect_eq(cached_size(), 5000);
     close(file);
 }
 
-/* The kernel discards the reply that follows the drop, so the read depends on the raised size. */
 Test(dropper, a_read_returns_data_that_another_host_appended)
 {
     char bytes[16];
-    struct page_table *pages = local_backend_frontend(backend)->caches.pages;
     uint64_t ino = fill(3);
     for (uint64_t size = 3; size < 12; size += 3) {
         cr_assert_eq(pread(file, bytes, sizeof bytes, 0), (ssize_t)size);
@@ -124,31 +141,25 @@ Test(dropper, a_read_returns_data_that_another_host_appended)
         struct fs_command append = {
             .op = FS_WRITE, .ino = ino, .offset = size, .data = "new", .data_size = 3};
         cr_assert_eq(local_backend_apply(backend, &append).error, 0);
-        while (pages_are_queued(pages))
-            usleep(100);
-        pages_on_fill(pages, ino, 1, 1); /* so the reply needs a drop of its own */
+        await_settled(ino);
+        cr_expect_eq(cached_size(), size + 3);
     }
     close(file);
 }
 
 /* A snapshot reports no changes, and the file in it may have the old size and mtime. */
-Test(dropper, all_pages_are_outdated_after_a_snapshot)
+Test(dropper, an_open_file_is_settled_after_a_snapshot)
 {
-    char byte;
     struct frontend *f = local_backend_frontend(backend);
-    struct store_reader *reader;
-    struct fs_attr attr;
-    struct stat st;
     uint64_t ino = fill(3);
-    cr_assert_eq(pread(file, &byte, 1, 0), 1);
-    cr_assert_eq(fstat(file, &st), 0);
-    pages_on_fill(f->caches.pages, ino, 1, 1);
-    cr_assert_eq(store_look(local_backend_store(backend), &reader), 0);
-    cr_assert_eq(store_getattr(reader, ino, &attr), 0);
-    store_look_end(reader);
-    cr_assert_not(pages_are_outdated(f->caches.pages, &attr));
+    char *map = mmap(nullptr, PAGE, PROT_READ, MAP_SHARED, file, 0);
+    cr_assert(map != MAP_FAILED && map[0] == 'o');
+    kernel_raise_size(&f->inodes, ino, 3 * PAGE);
     frontend_on_installed(f);
-    cr_expect(pages_are_outdated(f->caches.pages, &attr));
+    await_settled(ino);
+    cr_expect_not(is_resident(map));
+    cr_expect_eq(cached_size(), 3);
+    munmap(map, PAGE);
     close(file);
 }
 
@@ -167,8 +178,27 @@ static struct fs_outcome set_size(uint64_t ino, uint64_t size)
         &(struct fs_command){.op = FS_SETATTR, .ino = ino, .set = FS_SET_SIZE, .size = size});
 }
 
-/* A drop would make the kernel discard the reply, which alone can report a smaller size. */
-Test(dropper, no_drop_voids_the_reply_to_a_waiting_getattr)
+Test(dropper, a_round_lowers_the_size_without_a_call)
+{
+    uint64_t ino = fill(100);
+    cr_assert_eq(set_size(ino, 10).error, 0);
+    await_settled(ino);
+    cr_expect_eq(cached_size(), 10);
+    close(file);
+}
+
+Test(dropper, a_round_renews_the_permissions_without_a_call)
+{
+    const struct fs_command change = {
+        .op = FS_SETATTR, .ino = fill(3), .set = FS_SET_MODE, .mode = S_ISUID | 0600};
+    cr_assert_eq(local_backend_apply(backend, &change).error, 0);
+    await_settled(change.ino);
+    cr_expect_eq(cached_attributes().stx_mode, S_IFREG | change.mode);
+    close(file);
+}
+
+/* The drop makes the kernel discard the reply. */
+Test(dropper, a_truncation_lowers_the_size_while_a_getattr_waits)
 {
     char byte;
     void *size;
@@ -180,7 +210,7 @@ Test(dropper, no_drop_voids_the_reply_to_a_waiting_getattr)
     local_backend_wait_held(backend, 1);
     struct fs_command write = {.op = FS_WRITE, .ino = ino, .data = "new", .data_size = 3};
     cr_expect_eq(local_backend_apply(backend, &write).error, 0);
-    usleep(200000); /* far longer than a drop waits for a pause between requests */
+    await_settled(ino);
     cr_expect_eq(set_size(ino, 10).error, 0);
     local_backend_hold(backend, false);
     cr_assert_eq(pthread_join(caller, &size), 0);
@@ -195,20 +225,13 @@ static void overwrite(uint64_t ino)
     cr_assert_eq(local_backend_apply(backend, &write).error, 0);
 }
 
-static bool is_resident(void *page)
-{
-    unsigned char state;
-    cr_assert_eq(mincore(page, PAGE, &state), 0);
-    return state & 1;
-}
-
 /* The kernel keeps a page locked until its READ has a reply. */
 Test(dropper, a_slow_read_delays_no_drop_of_another_file)
 {
     char path[256];
     struct stat other;
     struct frontend *f = local_backend_frontend(backend);
-    uint64_t due_ns, slow = fill(3);
+    uint64_t slow = fill(3);
     snprintf(path, sizeof path, "%s/other", local_backend_mountpoint(backend));
     int fd = open(path, O_CREAT | O_RDWR, 0600);
     cr_assert(write(fd, "old", 3) == 3 && fstat(fd, &other) == 0);
@@ -219,7 +242,7 @@ Test(dropper, a_slow_read_delays_no_drop_of_another_file)
     cr_assert_eq(posix_fadvise(file, 0, PAGE, POSIX_FADV_WILLNEED), 0);
     local_backend_wait_held(backend, 1);
     overwrite(slow);
-    while (pages_poll(f->caches.pages, slow, &due_ns))
+    while (f->caches.dropper.count == 0)
         usleep(100);
     overwrite(other.st_ino);
     for (int i = 0; i < 30000 && is_resident(map); i++)
@@ -265,7 +288,7 @@ Test(dropper, a_lock_waits_for_no_drop_unless_another_host_has_written)
 }
 
 /* The daemon cannot tell whether a READ came before the write, or has undone it. */
-Test(dropper, a_cached_write_after_a_read_is_dropped_by_its_reply_or_the_next_lock)
+Test(dropper, a_cached_write_after_a_read_is_dropped_by_its_reply_or_a_round)
 {
     static const char page[PAGE] = "new";
     uint64_t ino = fill(PAGE);
@@ -276,27 +299,27 @@ Test(dropper, a_cached_write_after_a_read_is_dropped_by_its_reply_or_the_next_lo
     cr_assert_eq(pwrite(file, page, PAGE, 0), PAGE);
     cr_expect_not(is_resident(map));
     cr_assert_eq(flock(file, LOCK_EX), 0);
-    cr_assert(lseek(file, 0, SEEK_END) == PAGE && lseek(file, 0, SEEK_END) == PAGE);
     cr_assert_eq(map[0], 'n');
-    cr_assert_eq(pwrite(file, "own", 3, 0), 3);
-    cr_assert(is_resident(map));
+    is_blocking = true;
+    dropper_start_task(local_backend_frontend(backend), ino, block_drops, 0);
+    cr_expect_eq(pwrite(file, "own", 3, 0), 3);
+    cr_expect(is_resident(map));
+    is_blocking = false;
     cr_assert_eq(flock(file, LOCK_SH), 0);
     cr_expect_not(is_resident(map));
     munmap(map, PAGE);
     close(file);
 }
 
-/* The kernel and the table know nothing of the new size, as in a transferred state. */
-Test(dropper, a_lock_that_a_transfer_grants_raises_the_size)
+/* No change has announced the other size, as in a transferred state. */
+Test(dropper, a_lock_that_a_transfer_grants_corrects_the_size)
 {
     struct frontend *f = local_backend_frontend(backend);
-    uint64_t ino = fill(3);
-    cr_assert_eq(set_size(ino, 100).error, 0);
-    pages_end_refresh(f->caches.pages, ino, pages_begin_refresh(f->caches.pages, ino));
-    cr_assert_eq(cached_size(), 3);
+    kernel_raise_size(&f->inodes, fill(3), 100);
+    cr_assert_eq(cached_size(), 100);
     frontend_before_install(f);
     cr_assert_eq(flock(file, LOCK_EX), 0);
-    cr_expect_eq(cached_size(), 100);
+    cr_expect_eq(cached_size(), 3);
     close(file);
 }
 
@@ -371,31 +394,31 @@ static void *truncate_file(void *unused)
     return (void *)(intptr_t)ftruncate(file, 1);
 }
 
-Test(dropper, a_resent_truncation_waits_for_a_notification_of_the_old_size)
+/* The previous daemon may have raised the size after it had the outcome. */
+Test(dropper, the_size_is_measured_after_a_resent_truncation)
 {
     void *rc;
     pthread_t caller;
-    struct frontend_wait wait;
     struct frontend *f = local_backend_frontend(backend);
     uint64_t ino = fill(100);
-    pages_begin_raise(f->caches.pages, ino);
+    is_blocking = true;
+    dropper_start_task(f, ino, block_drops, 0);
     local_backend_hold(backend, true);
     cr_assert_eq(pthread_create(&caller, NULL, truncate_file, NULL), 0);
     local_backend_wait_held(backend, 1);
     cr_assert_eq(f->calls.waiting->op, FS_SETATTR);
     f->calls.waiting->u.change.is_resent = true;
     local_backend_hold(backend, false);
-    while (cached_size() != 1 && (frontend_waits(f, &wait, 1) == 0 || wait.reason != WAIT_PAGES))
-        usleep(100);
-    kernel_raise_size(&f->inodes, ino, 100);
-    pages_end_raise(f->caches.pages, ino);
     cr_assert_eq(pthread_join(caller, &rc), 0);
     cr_expect_null(rc);
+    kernel_raise_size(&f->inodes, ino, 100);
+    is_blocking = false;
+    await_settled(ino);
     cr_expect_eq(cached_size(), 1);
     close(file);
 }
 
-/* Returns when the reply to a stat with @size waits for its notification. */
+/* Returns when the reply to a stat with @size waits for its round. */
 static pthread_t begin_blocked_stat(uint64_t ino, uint64_t size)
 {
     pthread_t caller;
@@ -407,7 +430,7 @@ static pthread_t begin_blocked_stat(uint64_t ino, uint64_t size)
     return caller;
 }
 
-Test(dropper, a_queued_notification_is_omitted_only_if_it_precedes_a_truncation)
+Test(dropper, a_queued_round_raises_the_size_but_undoes_no_truncation)
 {
     uint64_t ino = fill(3);
     pthread_t caller = begin_blocked_stat(ino, 100);
@@ -432,14 +455,23 @@ Test(dropper, a_stat_that_has_waited_during_a_truncation_raises_the_size)
     local_backend_stop_reads(backend, true);
     cr_assert_eq(pthread_create(&caller, NULL, size_of_file, NULL), 0);
     local_backend_wait_held(backend, 1);
-    const struct fs_outcome truncated = set_size(ino, 3);
-    pages_on_truncate(f->caches.pages, &truncated.attr, 0);
+    cr_expect_eq(set_size(ino, 1).error, 0);
     cr_expect_eq(set_size(ino, 50).error, 0);
     kernel_holds(&f->inodes, ino); /* voids the reply */
     local_backend_hold(backend, false);
     cr_assert_eq(pthread_join(caller, NULL), 0);
     cr_expect_eq(cached_size(), 50);
     close(file);
+}
+
+static uint64_t stored_size(uint64_t ino)
+{
+    struct store_reader *reader;
+    struct fs_attr attr;
+    cr_assert_eq(store_look(local_backend_store(backend), &reader), 0);
+    cr_assert_eq(store_getattr(reader, ino, &attr), 0);
+    store_look_end(reader);
+    return attr.size;
 }
 
 static void *create_link_name(void *unused)
@@ -450,7 +482,7 @@ static void *create_link_name(void *unused)
     return (void *)(intptr_t)close(creat(path, 0600));
 }
 
-Test(dropper, a_queued_notification_does_not_undo_a_create_that_truncates)
+Test(dropper, a_queued_round_does_not_undo_a_create_that_truncates)
 {
     void *rc;
     pthread_t creator;
@@ -463,9 +495,11 @@ Test(dropper, a_queued_notification_does_not_undo_a_create_that_truncates)
         .op = FS_LINK, .ino = ino, .parent = FS_ROOT_INO, .name = "link", .name_size = 4};
     cr_expect_eq(local_backend_apply(backend, &link).error, 0);
     local_backend_hold(backend, false);
+    while (stored_size(ino) != 0)
+        usleep(100);
+    is_blocking = false;
     cr_assert_eq(pthread_join(creator, &rc), 0);
     cr_expect_null(rc);
-    is_blocking = false;
     cr_assert_eq(pthread_join(caller, NULL), 0);
     cr_expect_eq(cached_size(), 0);
     close(file);
@@ -475,6 +509,29 @@ static void *write_one(void *context)
 {
     const int *fd = context;
     return (void *)(intptr_t)(write(*fd, "new", 3) == 3 ? 0 : errno);
+}
+
+/* The reply raises the kernel's size to the end of the write, whatever has happened since. */
+Test(dropper, a_write_that_a_truncation_has_overtaken_leaves_the_smaller_size)
+{
+    char byte;
+    void *error;
+    pthread_t writer;
+    uint64_t ino = fill(3);
+    int fd = open_to_write();
+    cr_assert(pread(file, &byte, 1, 0) == 1 && lseek(fd, 3, SEEK_SET) == 3);
+    is_blocking = true;
+    dropper_start_task(local_backend_frontend(backend), ino, block_drops, 0);
+    cr_assert_eq(pthread_create(&writer, nullptr, write_one, &fd), 0);
+    await_reason(WAIT_PAGES);
+    cr_expect_eq(set_size(ino, 1).error, 0);
+    is_blocking = false;
+    cr_assert_eq(pthread_join(writer, &error), 0);
+    cr_expect_null(error);
+    await_settled(ino);
+    cr_expect_eq(cached_size(), 1);
+    close(fd);
+    close(file);
 }
 
 Test(dropper, a_write_fails_when_the_mount_ends)

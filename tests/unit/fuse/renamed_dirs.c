@@ -20,7 +20,7 @@ Test(renamed_dirs, a_locked_directory_leaves_room_for_the_renames_in_others)
     cr_expect_eq(dirs.renames[dirs.count - 1].parent, OTHER_DIR);
 
     notify_stop(kernel.notify);
-    notify_run(kernel.notify, NULL, NULL, NULL);
+    notify_run(kernel.notify, NULL);
     notify_free(kernel.notify);
     inode_refs_free(kernel.refs);
 }

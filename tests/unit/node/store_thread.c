@@ -30,8 +30,8 @@ static uint32_t paused, results;
 static bool log_is_stuck, is_waited_for;
 static uint64_t log_holds = UINT64_MAX; /* records up to this one */
 static int failure;
-static uint32_t mtimes_told[2], truncations_told[2]; /* before their commit, and after it */
-static uint32_t moves_told[2], rights_told[2];
+/* Before their commit, and after it. */
+static uint32_t truncations_told[2], moves_told[2], rights_told[2];
 
 static void on_result(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result)
@@ -45,8 +45,6 @@ static void on_result(void *context, const struct command *command, uint64_t dec
 static void on_change(void *context, const struct fs_change *change)
 {
     (void)context;
-    if (change->kind == FS_MTIME_SET)
-        mtimes_told[store_applied(f.store) >= change->slot]++;
     if (change->kind == FS_RIGHTS_SET)
         rights_told[store_applied(f.store) >= change->slot]++;
     if (change->is_shrink)
@@ -55,7 +53,7 @@ static void on_change(void *context, const struct fs_change *change)
 
 static void before_commit(void *context, const struct fs_change *change)
 {
-    (void)context;
+    on_change(context, change);
     if (change->is_moved_dir)
         moves_told[store_applied(f.store) >= change->slot]++;
 }
@@ -255,29 +253,6 @@ Test(store_thread, what_is_given_together_is_one_transaction)
     store_thread_stop(store_thread);
 }
 
-Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
-{
-    store_thread_stop(store_thread);
-    const uint64_t inos[] = {op_create(&f, ROOT, "f", 0644, 0).attr.ino, ROOT};
-    uint8_t bytes[ARRAY_COUNT(inos)][KIB];
-    struct command commands[ARRAY_COUNT(inos)];
-    start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
-    for (size_t i = 0; i < ARRAY_COUNT(inos); i++) {
-        const struct fs_command c = {.op = FS_SETATTR, .ino = inos[i], .set = FS_SET_MTIME};
-        commands[i] = (struct command){.refs = 2,
-                                       .node = f.node,
-                                       .epoch = f.epoch,
-                                       .sequence = ++f.sequence,
-                                       .bytes = bytes[i],
-                                       .size = (uint32_t)fs_command_encode(&c, bytes[i], KIB)};
-        store_thread_apply(store_thread,
-                           &(struct pvalue){.slot = ++f.slot, .command = &commands[i]}, 0);
-    }
-    store_thread_stop(store_thread);
-    cr_expect_eq(mtimes_told[0], 1, "not that of the directory");
-    cr_expect_eq(mtimes_told[1], 2);
-}
-
 static void apply_in_new_thread(const struct fs_command *c)
 {
     start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
@@ -320,7 +295,7 @@ Test(store_thread, the_move_of_a_directory_is_announced_before_a_read_can_find_i
     cr_expect_eq(moves_told[1], 0);
 }
 
-/* Otherwise an open could skip its second check of the permissions. */
+/* Otherwise a reply could show the new permissions while the kernel still checks the old ones. */
 Test(store_thread, new_permissions_are_announced_before_a_read_can_find_them)
 {
     store_thread_stop(store_thread);

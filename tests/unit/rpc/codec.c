@@ -120,6 +120,35 @@ Test(codec, a_chunk_request_has_a_slot_an_inode_and_a_bounded_range)
     }
 }
 
+Test(codec, the_lists_of_a_file_report_are_bounded)
+{
+    static struct changed_file changed[REPORT_CHANGED_MAX + 1];
+    static struct used_file used[REPORT_USED_MAX + 1];
+    static const struct {
+        uint32_t changed_count, used_count;
+        int rc;
+    } cases[] = {
+        {0, 0, 0},
+        {REPORT_CHANGED_MAX, REPORT_USED_MAX, 0},
+        {REPORT_CHANGED_MAX + 1, 0, -EBADMSG},
+        {0, REPORT_USED_MAX + 1, -EBADMSG},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(changed); i++)
+        changed[i] = (struct changed_file){UINT64_MAX, UINT64_MAX};
+    for (size_t i = 0; i < ARRAY_COUNT(used); i++)
+        used[i] = (struct used_file){UINT64_MAX, UINT64_MAX, USED_OPEN};
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct file_report report = {.life = 1,
+                                           .serial = 1,
+                                           .changed_count = cases[i].changed_count,
+                                           .used_count = cases[i].used_count,
+                                           .changed = changed,
+                                           .used = used};
+        cr_expect_eq(decode_again((struct peer_message){.kind = PEER_FILES, .files = report}),
+                     cases[i].rc, "case %zu", i);
+    }
+}
+
 Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
 {
     static uint8_t bytes[2 * CHUNK_SIZE];
@@ -431,6 +460,8 @@ Test(codec, refuses_values_that_no_core_may_send)
 {
     static const struct ballot bottom = {0}, nobody = {3, 0}, too_high = {ROUND_MAX + 1, 3};
     struct holder no_holder[3] = {{1, 1, 1}, {2, 1, 1}, {0, 1, 1}};
+    struct changed_file no_changed_file[3] = {{1, 1}, {2, 1}, {0, 1}};
+    struct used_file no_used_file[3] = {{1, 1, USED_OPEN}, {2, 1, USED_OPEN}, {0, 1, USED_OPEN}};
     struct wire_samples *s = wire_samples_new(3, 5, 12);
     static struct peer_message bad[80];
     size_t count = 0;
@@ -493,6 +524,10 @@ Test(codec, refuses_values_that_no_core_may_send)
     BAD(WIRE_KEYS, m->keys.keys[0].number = 0);
     BAD(WIRE_KEYS, m->keys.keys[2].number = 2);
     BAD(WIRE_HOST_KEYS, m->host_keys.trusted.at[2].node = 0);
+    BAD(WIRE_FILES, m->files.life = 0);
+    BAD(WIRE_FILES, m->files.serial = 0);
+    BAD(WIRE_FILES, m->files.changed = no_changed_file);
+    BAD(WIRE_FILES, m->files.used = no_used_file);
     BAD(WIRE_JOINED, m->joined.member_keys.at[2].node = 0);
     BAD(WIRE_JOINED, m->joined.members[2].address[0] = '\0');
     BAD(WIRE_SNAPSHOT_DATA, m->snapshot_data.offset = UINT64_MAX);
@@ -649,14 +684,14 @@ static int unwrap(const struct frame *inner)
     return rc;
 }
 
-Test(codec, a_relay_carries_a_message_of_the_core_and_nothing_else)
+Test(codec, a_relay_carries_a_message_of_the_core_or_a_file_report_and_nothing_else)
 {
     struct wire_samples *s = wire_samples_new(5, 3000, 14);
     for (int i = 0; i < WIRE_SAMPLES; i++) {
         struct frame *f = wire_frame(&s->messages[i]);
-        bool is_core = i < MESSAGE_KIND_COUNT;
-        cr_assert_eq(unwrap(f), is_core ? 0 : -EBADMSG, "sample %d", i);
-        if (is_core)
+        bool is_relayed = i < MESSAGE_KIND_COUNT || i == WIRE_FILES;
+        cr_assert_eq(unwrap(f), is_relayed ? 0 : -EBADMSG, "sample %d", i);
+        if (is_relayed)
             cr_expect(wire_equal(&s->messages[i], &decoded), "sample %d", i);
         frame_unref(f);
     }

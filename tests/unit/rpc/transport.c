@@ -1289,6 +1289,19 @@ Test(transport, every_message_of_the_core_is_relayed_as_it_was)
     wire_samples_free(s);
 }
 
+Test(transport, a_file_report_is_relayed_as_it_was)
+{
+    open_with_pair_apart();
+    TURN_UNTIL(is_relayed(0, 2));
+    net.nodes[2].on_message = compare;
+    struct wire_samples *s = wire_samples_new(ENTRIES_MAX, 1, 2);
+    expected = &s->messages[WIRE_FILES];
+    net_send(&net, 0, 4, expected);
+    TURN_UNTIL(matched == 1);
+    cr_expect_eq(net.nodes[2].relayed[0], 1);
+    wire_samples_free(s);
+}
+
 static const uint64_t ids[] = {1, 2, 3, 4};
 
 /* Members 1 and 2 are real, 0 is two raw connections. */
