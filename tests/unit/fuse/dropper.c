@@ -125,6 +125,8 @@ Test(dropper, raising_the_size_changes_no_byte)
     map[99] = 'x';
     kernel_raise_size(&local_backend_frontend(backend)->inodes, ino, 100);
     cr_expect(pread(file, &byte, 1, 99) == 1 && byte == 'x');
+    /* munmap would wait for the writeback with a lock that this process needs to serve it. */
+    cr_assert_eq(msync(map, 100, MS_SYNC), 0);
     munmap(map, 100);
     kernel_raise_size(&local_backend_frontend(backend)->inodes, ino, 5000);
     cr_expect_eq(cached_size(), 5000);

@@ -120,35 +120,6 @@ Test(codec, a_chunk_request_has_a_slot_an_inode_and_a_bounded_range)
     }
 }
 
-Test(codec, the_lists_of_a_file_report_are_bounded)
-{
-    static struct changed_file changed[REPORT_CHANGED_MAX + 1];
-    static struct used_file used[REPORT_USED_MAX + 1];
-    static const struct {
-        uint32_t changed_count, used_count;
-        int rc;
-    } cases[] = {
-        {0, 0, 0},
-        {REPORT_CHANGED_MAX, REPORT_USED_MAX, 0},
-        {REPORT_CHANGED_MAX + 1, 0, -EBADMSG},
-        {0, REPORT_USED_MAX + 1, -EBADMSG},
-    };
-    for (size_t i = 0; i < ARRAY_COUNT(changed); i++)
-        changed[i] = (struct changed_file){UINT64_MAX, UINT64_MAX};
-    for (size_t i = 0; i < ARRAY_COUNT(used); i++)
-        used[i] = (struct used_file){UINT64_MAX, UINT64_MAX, USED_OPEN};
-    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        const struct file_report report = {.life = 1,
-                                           .serial = 1,
-                                           .changed_count = cases[i].changed_count,
-                                           .used_count = cases[i].used_count,
-                                           .changed = changed,
-                                           .used = used};
-        cr_expect_eq(decode_again((struct peer_message){.kind = PEER_FILES, .files = report}),
-                     cases[i].rc, "case %zu", i);
-    }
-}
-
 Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
 {
     static uint8_t bytes[2 * CHUNK_SIZE];
@@ -885,6 +856,40 @@ Test(codec, members_and_holders_are_no_more_than_may_be)
                 pack_u64(&b, 1);
         }
         cr_expect_eq(decode_buffer(&b), k % 2 ? -EBADMSG : 0, "%s of %u", methods[k / 2], count);
+    }
+}
+
+static void pack_files(struct buffer *b, uint32_t count, uint32_t fields)
+{
+    pack_array(b, count);
+    for (uint32_t i = 0; i < count; i++) {
+        pack_array(b, fields);
+        for (uint32_t n = 0; n < fields; n++)
+            pack_u64(b, UINT32_MAX);
+    }
+}
+
+Test(codec, the_lists_of_a_file_report_are_bounded)
+{
+    static const struct {
+        uint32_t changed_count, used_count;
+        int rc;
+    } cases[] = {
+        {0, 0, 0},
+        {REPORT_CHANGED_MAX, REPORT_USED_MAX, 0},
+        {REPORT_CHANGED_MAX + 1, 0, -EBADMSG},
+        {0, REPORT_USED_MAX + 1, -EBADMSG},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer b = {};
+        pack_head(&b, 2, "files", 9);
+        for (int n = 0; n < 4; n++)
+            pack_u64(&b, 1);
+        for (int n = 0; n < 3; n++)
+            pack_bool(&b, false);
+        pack_files(&b, cases[i].changed_count, 2);
+        pack_files(&b, cases[i].used_count, 3);
+        cr_expect_eq(decode_buffer(&b), cases[i].rc, "case %zu", i);
     }
 }
 
