@@ -8,7 +8,12 @@ constexpr struct doubt RIGHTS = {.has_old_rights = true};
 
 static struct doubts *t;
 static uint32_t started;
-static bool has_taken_over;
+static bool has_taken_over, is_looked_up;
+
+static bool is_held(void *, uint64_t)
+{
+    return is_looked_up;
+}
 
 static bool is_open(void *, uint64_t ino)
 {
@@ -27,7 +32,8 @@ static void start_round(void *, uint64_t)
 
 static void setup()
 {
-    t = doubts_new((struct doubts_host){nullptr, is_open, is_inherited, start_round}, FIRST_SLOT);
+    t = doubts_new((struct doubts_host){nullptr, is_held, is_open, is_inherited, start_round},
+                   FIRST_SLOT);
     cr_assert_not_null(t);
 }
 
@@ -50,7 +56,7 @@ static uint64_t commit(uint64_t ino, struct doubt doubt)
 
 static struct doubt_wait *run_round(uint64_t ino)
 {
-    doubts_begin_round(t, ino, 0);
+    doubts_begin_round(t, ino);
     return doubts_end_round(t, ino, true);
 }
 
@@ -68,7 +74,7 @@ Test(doubts, the_round_of_an_open_file_starts_once_the_change_is_committed)
     doubts_on_announced(t, FIRST_SLOT + 1);
     cr_assert_eq(started, 1);
     cr_expect(doubts_are_active(t));
-    cr_expect(is_same(doubts_begin_round(t, OPEN_INO, 0), BYTES));
+    cr_expect(is_same(doubts_begin_round(t, OPEN_INO), BYTES));
     cr_expect(doubts_find(t, OPEN_INO, nullptr));
     cr_expect_null(doubts_end_round(t, OPEN_INO, true));
     cr_expect_not(doubts_find(t, OPEN_INO, nullptr) || doubts_are_active(t));
@@ -102,7 +108,7 @@ Test(doubts, one_round_covers_all_earlier_doubts)
     commit(OPEN_INO, (struct doubt){.from = 50, .to = 60});
     commit(OPEN_INO, (struct doubt){.from = 5, .to = 6});
     cr_assert_eq(started, 1);
-    cr_expect(is_same(doubts_begin_round(t, OPEN_INO, 0), (struct doubt){5, 60, true, true}));
+    cr_expect(is_same(doubts_begin_round(t, OPEN_INO), (struct doubt){5, 60, true, true}));
 }
 
 Test(doubts, a_file_is_settled_only_up_to_its_first_open_change)
@@ -110,7 +116,7 @@ Test(doubts, a_file_is_settled_only_up_to_its_first_open_change)
     uint64_t first = commit(OPEN_INO, BYTES);
     commit(OPEN_INO, BYTES);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), first - 1);
-    doubts_begin_round(t, OPEN_INO, 0);
+    doubts_begin_round(t, OPEN_INO);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), first - 1);
     uint64_t later = commit(OPEN_INO, BYTES);
     cr_expect_eq(doubts_settled_slot(t, CLOSED_INO, 0), later);
@@ -124,9 +130,9 @@ Test(doubts, no_other_host_waits_for_an_own_doubt_or_a_stuck_round)
 {
     doubts_add(t, OPEN_INO, BYTES, 0);
     cr_assert_eq(started, 1);
-    cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), FIRST_SLOT);
+    cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 5), FIRST_SLOT);
     uint64_t slot = commit(OPEN_INO, BYTES);
-    doubts_begin_round(t, OPEN_INO, 5);
+    doubts_begin_round(t, OPEN_INO);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 5 + DOUBTS_STUCK_NS), slot - 1);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 6 + DOUBTS_STUCK_NS), slot);
 }
@@ -135,7 +141,7 @@ Test(doubts, a_call_waits_for_the_doubts_that_precede_it)
 {
     struct doubt_wait early, late;
     commit(OPEN_INO, BYTES);
-    doubts_begin_round(t, OPEN_INO, 0);
+    doubts_begin_round(t, OPEN_INO);
     cr_assert(doubts_await(t, OPEN_INO, &early));
     commit(OPEN_INO, BYTES);
     cr_assert(doubts_await(t, OPEN_INO, &late));
@@ -157,7 +163,7 @@ Test(doubts, a_round_that_precedes_the_commit_is_repeated)
     doubts_on_announced(t, slot + 1);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), slot);
     cr_assert_eq(started, 2);
-    cr_expect_eq(doubts_begin_round(t, OPEN_INO, 0).to, BYTES.to);
+    cr_expect_eq(doubts_begin_round(t, OPEN_INO).to, BYTES.to);
     cr_expect_eq(doubts_end_round(t, OPEN_INO, true), &wait);
 }
 
@@ -166,7 +172,7 @@ Test(doubts, a_round_that_finds_no_inode_leaves_its_doubts_to_the_next_call)
     struct doubt_wait wait;
     struct doubt all;
     commit(CLOSED_INO, RIGHTS);
-    doubts_begin_round(t, CLOSED_INO, 0);
+    doubts_begin_round(t, CLOSED_INO);
     cr_expect_null(doubts_end_round(t, CLOSED_INO, false));
     cr_expect_eq(started, 1);
     cr_expect(doubts_find(t, CLOSED_INO, &all) && is_same(all, RIGHTS));
@@ -177,6 +183,10 @@ Test(doubts, a_round_that_finds_no_inode_leaves_its_doubts_to_the_next_call)
 Test(doubts, a_forgotten_inode_has_no_doubts)
 {
     commit(CLOSED_INO, BYTES);
+    is_looked_up = true;
+    doubts_on_forget(t, CLOSED_INO);
+    cr_expect(doubts_find(t, CLOSED_INO, nullptr), "a lookup has come in between");
+    is_looked_up = false;
     doubts_on_forget(t, CLOSED_INO);
     cr_expect_not(doubts_find(t, CLOSED_INO, nullptr));
 
@@ -205,7 +215,7 @@ Test(doubts, a_transfer_starts_rounds_only_for_open_files)
     doubts_on_announced(t, 2 * FIRST_SLOT);
     cr_assert_eq(started, 1);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), 0);
-    cr_expect(is_same(doubts_begin_round(t, OPEN_INO, 0), DOUBT_ALL));
+    cr_expect(is_same(doubts_begin_round(t, OPEN_INO), DOUBT_ALL));
     cr_expect(doubts_find(t, CLOSED_INO, nullptr));
 }
 
@@ -214,11 +224,11 @@ Test(doubts, an_inherited_file_is_in_doubt_once)
     struct doubt_wait wait;
     has_taken_over = true;
     cr_assert(doubts_await(t, OPEN_INO, &wait));
-    cr_expect(is_same(doubts_begin_round(t, OPEN_INO, 0), DOUBT_DATA));
+    cr_expect(is_same(doubts_begin_round(t, OPEN_INO), DOUBT_DATA));
     cr_expect_eq(doubts_end_round(t, OPEN_INO, true), &wait);
     cr_expect_not(doubts_find(t, OPEN_INO, nullptr));
     commit(CLOSED_INO, RIGHTS);
-    cr_expect(is_same(doubts_begin_round(t, CLOSED_INO, 0), DOUBT_ALL));
+    cr_expect(is_same(doubts_begin_round(t, CLOSED_INO), DOUBT_ALL));
 }
 
 Test(doubts, closing_ends_all_waits_and_refuses_more)

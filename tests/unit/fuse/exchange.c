@@ -155,8 +155,8 @@ static void check_no_old_copy_remains(const struct call *c, const struct host *o
         c->wait.pins && c->host < other && (copy->pins > 0 || copy->unpinned_ns >= c->began_ns);
     reached.yields += yields;
     reached.skipped_hosts += !yields;
-    cr_assert(yields || (c->absent & bit), REPLAY "host %u has an old copy of file %lu", REPLAY_ARGS,
-              index_of(other), c->wait.ino);
+    cr_assert(yields || (c->absent & bit), REPLAY "host %u has an old copy of file %lu",
+              REPLAY_ARGS, index_of(other), c->wait.ino);
 }
 
 static void end_call(struct call *c)
