@@ -212,7 +212,7 @@ Test(doubts, a_transfer_starts_rounds_only_for_open_files)
     doubts_add_unknown(t, OPEN_INO, false);
     doubts_add_unknown(t, CLOSED_INO, false);
     cr_expect_eq(started, 0);
-    doubts_on_announced(t, 2 * FIRST_SLOT);
+    doubts_on_announced(t, FIRST_SLOT + 100);
     cr_assert_eq(started, 1);
     cr_expect_eq(doubts_settled_slot(t, OPEN_INO, 0), 0);
     cr_expect(is_same(doubts_begin_round(t, OPEN_INO), DOUBT_ALL));

@@ -697,7 +697,7 @@ Test(exchange, further_changes_of_a_listed_file_send_no_report)
         cr_assert(exchange_is_clear(writer->exchange, &wait, sim.now_ns));
         run_for(STEP_NS);
     }
-    cr_expect_eq(sim.reports, 20 * 6, "those that keep the six links alive");
+    cr_expect_eq(sim.reports, 20 * UINT64_C(6), "those that keep the six links alive");
     end();
 }
 
