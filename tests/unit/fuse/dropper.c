@@ -513,20 +513,29 @@ static void *write_one(void *context)
     return (void *)(intptr_t)(write(*fd, "new", 3) == 3 ? 0 : errno);
 }
 
+static void block_replies(struct job *)
+{
+    while (is_blocking)
+        usleep(100);
+}
+
 /* The reply raises the kernel's size to the end of the write, whatever has happened since. */
 Test(dropper, a_write_that_a_truncation_has_overtaken_leaves_the_smaller_size)
 {
     char byte;
     void *error;
     pthread_t writer;
+    struct call call = {.frontend = local_backend_frontend(backend)};
+    struct job blocker = {.call = &call};
     uint64_t ino = fill(3);
     int fd = open_to_write();
     cr_assert(pread(file, &byte, 1, 0) == 1 && lseek(fd, 3, SEEK_SET) == 3);
     is_blocking = true;
-    dropper_start_task(local_backend_frontend(backend), ino, block_drops, 0);
+    job_continue(&blocker, block_replies);
     cr_assert_eq(pthread_create(&writer, nullptr, write_one, &fd), 0);
     await_reason(WAIT_PAGES);
     cr_expect_eq(set_size(ino, 1).error, 0);
+    await_settled(ino);
     is_blocking = false;
     cr_assert_eq(pthread_join(writer, &error), 0);
     cr_expect_null(error);
