@@ -248,25 +248,40 @@ Test(doubts, an_overtaken_reply_is_not_forced_on_the_kernel)
 {
     uint64_t slot = commit(OPEN_INO, BYTES);
     cr_expect_not(doubts_on_forced(t, REPLY, slot - 1));
-    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 0, nullptr));
+    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 0).ino);
     cr_expect(doubts_on_forced(t, REPLY, slot));
 }
 
 Test(doubts, a_forced_reply_ends_with_its_time_its_threads_next_request_or_a_measurement)
 {
-    struct forced_reply found, later = REPLY;
+    struct forced_reply later = REPLY;
     cr_assert(doubts_on_forced(t, REPLY, FIRST_SLOT));
-    cr_expect(doubts_find_forced(t, OPEN_INO, THREAD + 1, 49, &found) && found.end == REPLY.end);
-    cr_expect_not(doubts_find_forced(t, CLOSED_INO, 0, 0, nullptr));
-    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 50, nullptr));
+    cr_expect(doubts_find_forced(t, OPEN_INO, THREAD + 1, 49).end == REPLY.end);
+    cr_expect_not(doubts_find_forced(t, CLOSED_INO, 0, 0).ino);
+    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 50).ino);
 
     cr_assert(doubts_on_forced(t, REPLY, FIRST_SLOT));
-    cr_expect_not(doubts_find_forced(t, OPEN_INO, THREAD, 0, nullptr));
+    cr_expect_not(doubts_find_forced(t, OPEN_INO, THREAD, 0).ino);
 
     later.until_ns++;
     cr_assert(doubts_on_forced(t, later, FIRST_SLOT));
     doubts_end_forced(t, &REPLY);
-    cr_expect(doubts_find_forced(t, OPEN_INO, 0, 0, nullptr));
+    cr_expect(doubts_find_forced(t, OPEN_INO, 0, 0).ino);
     doubts_end_forced(t, &later);
-    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 0, nullptr));
+    cr_expect_not(doubts_find_forced(t, OPEN_INO, 0, 0).ino);
+}
+
+Test(doubts, a_size_that_is_lowered_below_a_write_is_in_doubt_until_the_replys_time_is_over)
+{
+    struct doubt all;
+    uint64_t slot = commit(OPEN_INO, BYTES);
+    cr_assert(doubts_on_forced(t, REPLY, slot));
+    doubts_begin_round(t, OPEN_INO);
+    doubts_on_lowered(t, &REPLY);
+    cr_expect_null(doubts_end_round(t, OPEN_INO, true));
+    cr_expect(doubts_find(t, OPEN_INO, &all) && all.may_be_large);
+    doubts_tick(t, REPLY.until_ns);
+    cr_assert_eq(started, 2);
+    cr_expect_null(run_round(OPEN_INO));
+    cr_expect_not(doubts_find(t, OPEN_INO, nullptr));
 }

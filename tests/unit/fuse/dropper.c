@@ -90,8 +90,11 @@ static uint64_t cached_size(void)
 
 static void await_settled(uint64_t ino)
 {
-    while (doubts_find(local_backend_frontend(backend)->caches.doubts, ino, nullptr))
-        usleep(100);
+    struct doubts *doubts = local_backend_frontend(backend)->caches.doubts;
+    while (doubts_find(doubts, ino, nullptr)) {
+        doubts_tick(doubts, clock_now_ns()); /* this backend has no timer */
+        usleep(1000);
+    }
 }
 
 static bool is_resident(void *page)
