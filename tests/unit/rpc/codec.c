@@ -431,6 +431,8 @@ Test(codec, refuses_values_that_no_core_may_send)
 {
     static const struct ballot bottom = {0}, nobody = {3, 0}, too_high = {ROUND_MAX + 1, 3};
     struct holder no_holder[3] = {{1, 1, 1}, {2, 1, 1}, {0, 1, 1}};
+    struct changed_file no_changed_file[3] = {{1, 1}, {2, 1}, {0, 1}};
+    struct used_file no_used_file[3] = {{1, 1, USED_OPEN}, {2, 1, USED_OPEN}, {0, 1, USED_OPEN}};
     struct wire_samples *s = wire_samples_new(3, 5, 12);
     static struct peer_message bad[80];
     size_t count = 0;
@@ -493,6 +495,10 @@ Test(codec, refuses_values_that_no_core_may_send)
     BAD(WIRE_KEYS, m->keys.keys[0].number = 0);
     BAD(WIRE_KEYS, m->keys.keys[2].number = 2);
     BAD(WIRE_HOST_KEYS, m->host_keys.trusted.at[2].node = 0);
+    BAD(WIRE_FILES, m->files.life = 0);
+    BAD(WIRE_FILES, m->files.serial = 0);
+    BAD(WIRE_FILES, m->files.changed = no_changed_file);
+    BAD(WIRE_FILES, m->files.used = no_used_file);
     BAD(WIRE_JOINED, m->joined.member_keys.at[2].node = 0);
     BAD(WIRE_JOINED, m->joined.members[2].address[0] = '\0');
     BAD(WIRE_SNAPSHOT_DATA, m->snapshot_data.offset = UINT64_MAX);
@@ -649,14 +655,14 @@ static int unwrap(const struct frame *inner)
     return rc;
 }
 
-Test(codec, a_relay_carries_a_message_of_the_core_and_nothing_else)
+Test(codec, a_relay_carries_a_message_of_the_core_or_a_file_report_and_nothing_else)
 {
     struct wire_samples *s = wire_samples_new(5, 3000, 14);
     for (int i = 0; i < WIRE_SAMPLES; i++) {
         struct frame *f = wire_frame(&s->messages[i]);
-        bool is_core = i < MESSAGE_KIND_COUNT;
-        cr_assert_eq(unwrap(f), is_core ? 0 : -EBADMSG, "sample %d", i);
-        if (is_core)
+        bool is_relayed = i < MESSAGE_KIND_COUNT || i == WIRE_FILES;
+        cr_assert_eq(unwrap(f), is_relayed ? 0 : -EBADMSG, "sample %d", i);
+        if (is_relayed)
             cr_expect(wire_equal(&s->messages[i], &decoded), "sample %d", i);
         frame_unref(f);
     }
@@ -850,6 +856,40 @@ Test(codec, members_and_holders_are_no_more_than_may_be)
                 pack_u64(&b, 1);
         }
         cr_expect_eq(decode_buffer(&b), k % 2 ? -EBADMSG : 0, "%s of %u", methods[k / 2], count);
+    }
+}
+
+static void pack_files(struct buffer *b, uint32_t count, uint32_t fields)
+{
+    pack_array(b, count);
+    for (uint32_t i = 0; i < count; i++) {
+        pack_array(b, fields);
+        for (uint32_t n = 0; n < fields; n++)
+            pack_u64(b, UINT32_MAX);
+    }
+}
+
+Test(codec, the_lists_of_a_file_report_are_bounded)
+{
+    static const struct {
+        uint32_t changed_count, used_count;
+        int rc;
+    } cases[] = {
+        {0, 0, 0},
+        {REPORT_CHANGED_MAX, REPORT_USED_MAX, 0},
+        {REPORT_CHANGED_MAX + 1, 0, -EBADMSG},
+        {0, REPORT_USED_MAX + 1, -EBADMSG},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer b = {};
+        pack_head(&b, 2, "files", 9);
+        for (int n = 0; n < 4; n++)
+            pack_u64(&b, 1);
+        for (int n = 0; n < 3; n++)
+            pack_bool(&b, false);
+        pack_files(&b, cases[i].changed_count, 2);
+        pack_files(&b, cases[i].used_count, 3);
+        cr_expect_eq(decode_buffer(&b), cases[i].rc, "case %zu", i);
     }
 }
 
