@@ -7,6 +7,7 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "consensus/state/membership.h"
+#include "fs/write_mask.h"
 
 /* The groups of fields a command may have, in the order in which they are written. */
 enum {
@@ -209,8 +210,15 @@ static bool is_join_with_key(const struct fs_command *c)
     return c->op == FS_JOIN && c->data_size == SECRET_SIZE + KEY_ID_SIZE;
 }
 
+static bool has_mask(const struct fs_command *c)
+{
+    return c->op == FS_WRITE && (c->flags & FS_WRITE_MASKED);
+}
+
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (has_mask(c))
+        return LEVEL_MASKED_WRITES;
     if (is_join_with_key(c))
         return LEVEL_HOST_KEYS;
     return c->lock.flags & FS_LOCK_ENDED ? LEVEL_LOST_LOCKS : fs_op_level(c->op);
@@ -224,6 +232,15 @@ static void put_name(struct writer *w, const char *name, uint32_t size)
     }
     write_u16(w, (uint16_t)size);
     write_bytes(w, name, size);
+}
+
+/* Without @bytes, this only leaves room for them. */
+static void put_masked(struct writer *w, const void *bytes, size_t size)
+{
+    if (bytes || size > w->room - w->size)
+        write_bytes(w, bytes, size);
+    else
+        w->size += size;
 }
 
 static void put_lock(struct writer *w, const struct fs_lock *l)
@@ -277,8 +294,10 @@ static void put_fields(struct writer *w, const struct fs_command *c, unsigned ha
     if (has & HAS_DATA) {
         write_u32(w, c->data_size);
         if (!c->is_stripped)
-            write_bytes(w, c->data, c->data_size);
+            (has_mask(c) ? put_masked : write_bytes)(w, c->data, c->data_size);
     }
+    if (has_mask(c))
+        put_masked(w, c->mask, write_mask_size(c->data_size));
     if (has & HAS_INOS) {
         write_u32(w, c->ino_count);
         write_bytes(w, c->inos, (size_t)c->ino_count * 8);
@@ -390,6 +409,8 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
         c->data_size = cursor_u32(r);
         c->data = c->is_stripped ? NULL : cursor_bytes(r, c->data_size);
     }
+    if (has_mask(c))
+        c->mask = cursor_bytes(r, write_mask_size(c->data_size));
     if (has & HAS_INOS) {
         c->ino_count = cursor_u32(r);
         if (c->ino_count > FORGET_INOS_MAX)

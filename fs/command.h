@@ -32,7 +32,7 @@ enum fs_op {
     FS_RMDIR = 7,   /* parent name */
     FS_RENAME = 8,  /* parent name new_parent new_name flags(RENAME_NOREPLACE, RENAME_EXCHANGE) */
     FS_SETATTR = 9, /* ino set + the fields it names */
-    FS_WRITE = 10,  /* ino offset data flags(FS_WRITE_*) */
+    FS_WRITE = 10,  /* ino offset data flags(FS_WRITE_*) mask */
     FS_FALLOCATE = 11,   /* ino offset size mode(FALLOC_FL_*) */
     FS_SETXATTR = 12,    /* ino name data(value) flags(XATTR_CREATE, XATTR_REPLACE) */
     FS_REMOVEXATTR = 13, /* ino name */
@@ -259,6 +259,9 @@ enum {
     /* Pages of a mapping. The part beyond the end of the file is discarded, because the kernel has
      * missed a truncation. */
     FS_WRITE_MAPPED = 1 << 3,
+    /* It has a `mask`, and leaves some bytes of its range as they are (fs/write_mask.h). In every
+     * other respect it is a write of the whole range. */
+    FS_WRITE_MASKED = 1 << 4,
 };
 
 enum { FS_GROUPS_MAX = 1024 };
@@ -316,6 +319,9 @@ struct fs_command {
         uint64_t node, replaces; /* node ids */
     };
     const void *data;
+    /* With FS_WRITE_MASKED: write_mask_size(data_size) bytes. If this and `data` are NULL, the
+     * encoder leaves their places for the caller to fill. */
+    const uint8_t *mask;
     uint32_t data_size;
     bool is_stripped; /* FS_WRITE: it has a `data_size`, but no `data` (fs/stripped.h) */
     struct fs_lock lock;

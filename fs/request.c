@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "fs/write_mask.h"
 
 /* The size of an encoded command without its names and data is no larger. */
 #define COMMAND_FIXED_MAX 256
@@ -11,6 +12,7 @@ int request_encode(struct request *r, const struct fs_command *command)
 {
     size_t room = COMMAND_FIXED_MAX + command->name_size + command->new_name_size +
                   command->data_size + 4 * command->group_count + 8 * command->ino_count;
+    room += command->op == FS_WRITE ? write_mask_size(command->data_size) : 0;
     r->bytes = malloc(room);
     if (!r->bytes)
         return -ENOMEM;

@@ -1,7 +1,8 @@
 /* fs/stripped.h: commands without file data, for light members.
  *
- * In a stripped command, each FS_WRITE has only the length of its data, also inside an FS_AHEAD. In
- * a light store it has the same effect as the original. A full store refuses it. Pure. */
+ * In a stripped command, each FS_WRITE has only the length of its data, also inside an FS_AHEAD. It
+ * keeps its mask. In a light store it has the same effect as the original. A full store refuses it.
+ * Pure. */
 #ifndef FS_STRIPPED_H
 #define FS_STRIPPED_H
 

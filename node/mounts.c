@@ -196,6 +196,8 @@ int mounts_resume(struct node *n, int fd)
     struct takeover_state *e = n->host.takeover;
     if (e->announced > e->fallback.min_slot)
         e->fallback.min_slot = e->announced;
+    /* The kernel's pages have that state, so later changes need it (fs/fuse/ops/changed_bytes.h). */
+    store_thread_end_batch_at(n->host.store_thread, e->fallback.min_slot);
     struct mounting m = {.fd = fd,
                          .read_only = e->mount.read_only,
                          .keeps_atimes = e->mount.keeps_atimes,

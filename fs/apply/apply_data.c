@@ -93,7 +93,8 @@ int apply_write(struct apply *a)
     if (rc)
         return rc;
     if (size > 0) {
-        rc = chunk_write(a->s, inode.data, offset, a->c->data, size, &inode.attr.blocks);
+        const struct masked_data data = {.data = a->c->data, .mask = a->c->mask};
+        rc = chunk_write_masked(a->s, inode.data, offset, data, size, &inode.attr.blocks);
         if (rc == 0)
             rc = apply_drop_privileges(a, &inode, a->c->flags & FS_WRITE_KILL_PRIV);
         if (rc)

@@ -84,6 +84,8 @@ struct dropper {
     /* shared_pages_await_queue(), whose folder depends on this one, and the numbers of its waits. */
     void (*await_queue)(struct frontend *f);
     _Atomic uint64_t queue_asked, queue_served;
+    /* Also into that folder: a drop has covered the changes of @ino up to @slot. */
+    void (*after_round)(struct frontend *f, uint64_t ino, uint64_t slot);
 };
 
 /* The kernel's caches (docs/internals/kernel-cache.md). */
@@ -94,6 +96,7 @@ struct caches {
     struct gauge *gauge;
     struct dropper dropper;
     struct overlaps overlaps;
+    struct page_bases *bases;
     struct lookups *lookups;
     struct renamed_dirs renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */

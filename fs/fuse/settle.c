@@ -168,7 +168,9 @@ static bool raise_size(struct frontend *f, uint64_t ino)
  * Returns false if the kernel lacks the inode, which a reply with old attributes may yet create. */
 static bool settle(struct frontend *f, uint64_t ino, struct doubt doubt)
 {
-    if (!drop_pages(f, ino, doubt.from, doubt.to) && !await_inode(f, ino))
+    bool is_held = drop_pages(f, ino, doubt.from, doubt.to);
+    f->caches.dropper.after_round(f, ino, doubts_round_slot(f->caches.doubts, ino));
+    if (!is_held && !await_inode(f, ino))
         return false;
     if (doubt.may_be_large || doubt.has_old_rights || awaits_attributes(f, ino, 0))
         correct_for_round(f, ino, doubt);

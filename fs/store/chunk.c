@@ -556,7 +556,7 @@ int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
     return 0;
 }
 
-static int write_range(struct store *s, uint64_t data, uint64_t offset, const uint8_t *from,
+static int write_range(struct store *s, uint64_t data, uint64_t offset, struct masked_data from,
                        bool is_lost, uint64_t size, uint64_t *blocks)
 {
     if (size > 0)
@@ -568,14 +568,17 @@ static int write_range(struct store *s, uint64_t data, uint64_t offset, const ui
         int rc = chunk_find(s, s->txn, data, index, &old);
         if (rc)
             return rc;
-        struct edit e = {size_written(&old, start, count), start, count, from};
+        struct edit e = {.size = size_written(&old, start, count), .from = start, .count = count};
+        if (from.data && from.mask)
+            e.masked = from;
+        else if (from.data)
+            e.bytes = from.data + from.offset;
         rc = edit_chunk(s, &e, is_lost, &old, blocks);
         if (rc)
             return rc;
         offset += count;
         size -= count;
-        if (from)
-            from += count;
+        from.offset += count;
     }
     return 0;
 }
@@ -583,14 +586,20 @@ static int write_range(struct store *s, uint64_t data, uint64_t offset, const ui
 int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
                 uint64_t *blocks)
 {
-    return write_range(s, data, offset, bytes, false, size, blocks);
+    return chunk_write_masked(s, data, offset, (struct masked_data){.data = bytes}, size, blocks);
+}
+
+int chunk_write_masked(struct store *s, uint64_t data, uint64_t offset, struct masked_data from,
+                       uint64_t size, uint64_t *blocks)
+{
+    return write_range(s, data, offset, from, false, size, blocks);
 }
 
 int chunk_write_lost(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
                      uint64_t *blocks)
 {
     ASSERT(may_store_lost(s));
-    return write_range(s, data, offset, NULL, true, size, blocks);
+    return write_range(s, data, offset, (struct masked_data){}, true, size, blocks);
 }
 
 /* The part of one chunk that a hole covers. */
@@ -613,7 +622,7 @@ static int edges_of(uint64_t offset, uint64_t end, struct hole_edge edges[2])
 static struct edit punched(const struct stored *old, struct hole_edge edge)
 {
     if (edge.end < old->live)
-        return (struct edit){old->live, edge.from, edge.end - edge.from, NULL};
+        return (struct edit){.size = old->live, .from = edge.from, .count = edge.end - edge.from};
     return (struct edit){.size = edge.from};
 }
 

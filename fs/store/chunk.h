@@ -16,6 +16,7 @@
 #include "base/limits.h"
 #include "fs/store/records/body.h"
 #include "fs/store/records/state.h"
+#include "fs/write_mask.h"
 
 /* No file has a chunk with a greater index. */
 #define CHUNK_INDEX_MAX ((uint64_t)INT64_MAX / CHUNK_SIZE)
@@ -62,6 +63,9 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
 /* Bytes @offset.. of the file become @bytes, or zeroes if that is NULL (stored, not a hole). */
 int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
                 uint64_t *blocks);
+/* As chunk_write(). If @from has a mask, the bytes that it leaves keep their values. */
+int chunk_write_masked(struct store *s, uint64_t data, uint64_t offset, struct masked_data from,
+                       uint64_t size, uint64_t *blocks);
 /* As chunk_write(), with bytes that are lost: the chunks become stubs. */
 int chunk_write_lost(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
                      uint64_t *blocks);

@@ -43,6 +43,8 @@ const uint8_t *chunk_rewrite(struct store *s, const struct stored *old, const st
     r->stub = (struct chunk_name){old->name.data, old->name.index, s->meta.applied};
     edit_apply(e, kept, r->bytes);
     memset(r->is_missing + kept, false, e->size - kept);
-    memset(r->is_missing + e->from, is_lost, e->count);
+    for (size_t i = 0; i < e->count; i++)
+        if (!e->masked.mask || write_mask_changes(e->masked, i))
+            r->is_missing[e->from + i] = is_lost;
     return memchr(r->is_missing, true, e->size) ? nullptr : r->bytes;
 }

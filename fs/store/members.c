@@ -70,6 +70,11 @@ void store_membership(struct store *s, struct membership *m)
     pthread_mutex_unlock(&s->lock);
 }
 
+bool store_is_light(const struct store *s)
+{
+    return s->is_light;
+}
+
 uint32_t store_level(struct store *s)
 {
     pthread_mutex_lock(&s->lock);

@@ -107,6 +107,8 @@ int store_begin_membership(struct store *s, const struct membership *m);
 void store_membership(struct store *s, struct membership *m);
 /* The feature level of that membership. Any thread. */
 uint32_t store_level(struct store *s);
+/* It has stubs instead of file data. Any thread. */
+bool store_is_light(const struct store *s);
 /* The version of the membership alone, cheap. Any thread. */
 uint64_t store_membership_version(const struct store *s);
 

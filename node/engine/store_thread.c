@@ -59,6 +59,7 @@ struct store_thread {
     size_t value_size;
     uint64_t value_slot, value_deadline_ns;
     _Atomic uint64_t held_until_ns;
+    _Atomic uint64_t boundary; /* a slot with which a batch must end, or 0 */
     _Atomic(uint8_t *) value; /* for it; NULL: nothing is to be repaired */
 
     /* the batch; store thread alone */
@@ -380,7 +381,7 @@ static struct queue_item *next_batch(struct store_thread *s, struct queue_item *
         bytes += d->command->size;
         changes += fs_command_changes(d->command->bytes, d->command->size);
         s->batch[(*count)++] = d;
-        if (d->slot == awaited)
+        if (d->slot == awaited || d->slot == atomic_load(&s->boundary))
             break;
     }
     return list;
@@ -620,6 +621,11 @@ void store_thread_repair(struct store_thread *s, const struct damaged *record, u
 void store_thread_hold(struct store_thread *s, uint64_t until_ns)
 {
     atomic_store(&s->held_until_ns, until_ns);
+}
+
+void store_thread_end_batch_at(struct store_thread *s, uint64_t slot)
+{
+    atomic_store(&s->boundary, slot);
 }
 
 void store_thread_view(struct store_thread *s, struct store_thread_view *view)

@@ -84,6 +84,8 @@ void store_thread_await(struct store_thread *s, uint64_t slot);
 void store_thread_tick(struct store_thread *s);
 /* Applies no slot before @until_ns, or before the next store_thread_repair(). 0 ends the wait. */
 void store_thread_hold(struct store_thread *s, uint64_t until_ns);
+/* Readers get to see the state after @slot, if that is not applied yet. */
+void store_thread_end_batch_at(struct store_thread *s, uint64_t slot);
 /* Loop thread: be quiet after the batch at hand and the checkpoint under way, then say so
  * (on_paused); nothing of the store is then changed here until store_thread_resume(). What is
  * decided meanwhile waits. */

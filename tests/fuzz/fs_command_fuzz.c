@@ -11,6 +11,7 @@
 #include "consensus/state/membership.h"
 #include "fs/command.h"
 #include "fs/stripped.h"
+#include "fs/write_mask.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/tree_snapshot_history.h"
@@ -23,7 +24,7 @@ enum { OP_CODES = 128 };
 
 static struct {
     uint64_t accepted, refused, outcomes, stripped_copies, changes_in_write_behind, late_changes;
-    uint64_t joins_with_key, ops[OP_CODES];
+    uint64_t joins_with_key, masked_writes, ops[OP_CODES];
 } reached;
 
 static void check_views(const struct fs_command *c, const uint8_t *bytes, size_t size)
@@ -34,6 +35,7 @@ static void check_views(const struct fs_command *c, const uint8_t *bytes, size_t
     } views[] = {{c->name, c->name_size},
                  {c->new_name, c->new_name_size},
                  {c->data, c->is_stripped ? 0 : c->data_size},
+                 {c->mask, c->mask ? write_mask_size(c->data_size) : 0},
                  {c->inos, (size_t)c->ino_count * 8}};
     ASSERT(!c->is_stripped || (c->op == FS_WRITE && !c->data && c->data_size > 0));
     for (size_t i = 0; i < ARRAY_COUNT(views); i++) {
@@ -139,6 +141,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     if (fs_command_decode(bytes, size, &c) == 0) {
         reached.accepted++;
         reached.ops[c.op]++;
+        reached.masked_writes += c.mask != nullptr;
         reached.late_changes += c.late.generation != 0;
         check_views(&c, bytes, size);
         if (c.op == FS_AHEAD)
@@ -221,6 +224,15 @@ static struct fs_command command_of_any_op(struct prng *prng)
     };
 }
 
+static void vary_write(struct prng *prng, struct fs_command *c)
+{
+    c->is_stripped = c->op == FS_WRITE && prng_below(prng, 4) == 0;
+    if (c->op == FS_WRITE && prng_below(prng, 4) == 0) {
+        c->flags |= FS_WRITE_MASKED;
+        c->mask = c->data;
+    }
+}
+
 /* A few changes of @history that were made ahead: some ops cannot be. */
 static struct fs_command ahead_command(struct fs_history *history, struct prng *prng)
 {
@@ -230,7 +242,7 @@ static struct fs_command ahead_command(struct fs_history *history, struct prng *
         struct fs_command c = fs_history_next(history);
         if (c.data_size > 2000)
             c.data_size = 2000;
-        c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
+        vary_write(prng, &c);
         size_t size = fs_command_encode(&c, bytes, sizeof bytes);
         size = fs_ahead_put(data, ahead.data_size, sizeof data, prng_next(prng), bytes, size);
         ahead.data_size = size ? (uint32_t)size : ahead.data_size;
@@ -245,7 +257,7 @@ static struct fs_command any_command(struct tree_snapshot_history *history, stru
         number % 4 == 2 ? tree_snapshot_history_next(history) : fs_history_next(&history->base);
     if (c.data_size > 2000)
         c.data_size = 2000;
-    c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
+    vary_write(prng, &c);
     if (fs_command_can_be_late(&c) && prng_below(prng, 4) == 0)
         c.late = (struct fs_late){1 + prng_below(prng, 3), prng_next(prng), prng_next(prng)};
     if (number % 4 == 0)
@@ -268,6 +280,7 @@ static bool has_reached_minimums(void)
     EXPECT_REACHED(stripped_copies, 1000);
     EXPECT_REACHED(changes_in_write_behind, 10000);
     EXPECT_REACHED(late_changes, 100);
+    EXPECT_REACHED(masked_writes, 100);
     EXPECT_REACHED(joins_with_key, 10);
     return reached_all();
 }

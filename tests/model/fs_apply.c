@@ -61,7 +61,7 @@ static bool is_host_removed;
 
 static struct {
     uint64_t slots_at_current_level, full, refused_by_claims, write_behind, member_changes;
-    uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings;
+    uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings, masked_writes;
     uint64_t shared_chunks, unshared_chunks, marks, file_claims;
     uint64_t waiting_files, reclaimed_files;
     uint64_t tight_copies; /* their clones fit only as references */
@@ -281,6 +281,7 @@ static struct fs_outcome expect_outcome(struct model *m, uint64_t node, const st
     reached.unshared_chunks += model_reference_count(m, c->ino) < references;
     reached.marks += o.attr.mark != 0;
     reached.ended_fences += c->op == FS_FENCE_END && !o.error;
+    reached.masked_writes += c->mask && c->data_size > 0 && !o.error;
     reached.cut_mappings += c->op == FS_WRITE && (c->flags & FS_WRITE_MAPPED) && !o.error &&
                             c->offset + c->data_size > o.attr.size;
     return o;
@@ -709,6 +710,8 @@ static void expect_situations(void)
     }
     if (level >= LEVEL_MARKS && level < LEVEL_SETTLING)
         EXPECT_REACHED(marks, 30);
+    if (level >= LEVEL_MASKED_WRITES)
+        EXPECT_REACHED(masked_writes, 8);
     if (level >= LEVEL_ABSENT_FILES) {
         EXPECT_REACHED(waiting_files, RARE_MIN);
         EXPECT_REACHED(reclaimed_files, 2);

@@ -35,6 +35,7 @@ struct doubted {
     bool is_unannounced; /* it is in the list of that name */
     uint64_t rounds;     /* that have begun */
     uint64_t asked_ns;   /* when another host first found the started round unfinished; or 0 */
+    uint64_t began_slot; /* that was announced when the latest round began */
     struct doubt_wait *waits;
     struct doubted *later;
 };
@@ -349,6 +350,7 @@ struct doubt doubts_begin_round(struct doubts *t, uint64_t ino)
     struct doubted *d = find_entry(t, ino);
     ASSERT(d && d->is_started && !d->running.exists);
     d->running = d->next;
+    d->began_slot = t->announced;
     if (d->is_unannounced) {
         d->next.first_slot = t->announced + 1;
     } else {
@@ -370,6 +372,14 @@ bool doubts_is_raising(struct doubts *t, uint64_t ino)
     LOCK_UNTIL_RETURN(t);
     const struct doubted *d = find_entry(t, ino);
     return d && d->is_raising;
+}
+
+uint64_t doubts_round_slot(struct doubts *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct doubted *d = find_entry(t, ino);
+    ASSERT(d && d->is_started);
+    return d->began_slot;
 }
 
 static struct doubt_wait *take_waits(struct doubted *d, uint64_t round, struct doubt_wait *taken)

@@ -111,6 +111,8 @@ struct doubt doubts_begin_round(struct doubts *t, uint64_t ino);
 /* The round is between reading the file's size and raising the kernel's to it. */
 void doubts_set_raising(struct doubts *t, uint64_t ino, bool is_raising);
 bool doubts_is_raising(struct doubts *t, uint64_t ino);
+/* The running round covers all changes of @ino up to this slot. */
+uint64_t doubts_round_slot(struct doubts *t, uint64_t ino);
 /* Returns the waits that have ended. Unless @is_settled, the next call that waits starts a round.
  */
 [[nodiscard]] struct doubt_wait *doubts_end_round(struct doubts *t, uint64_t ino, bool is_settled);

@@ -21,6 +21,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/buffered.h"
+#include "fs/fuse/ops/changed_bytes.h"
 #include "fs/fuse/direct_request.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/pid_files.h"
@@ -100,6 +101,8 @@ static void change_complete(struct request *request, int error, const struct fs_
         c->frontend->caches.is_unawaited = false;
     if (is_applied && c->is_claimable && request->result_slot)
         kcache_on_own_reply(c->frontend->caches.names, request->result_slot, c->caller);
+    if (is_applied)
+        changed_bytes_on_applied(c, outcome);
     if (is_applied && holds_reply(c, outcome))
         return;
     bool is_awaited = call_claim(c);

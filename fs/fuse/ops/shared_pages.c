@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "fs/fuse/ops/changed_bytes.h"
 #include "fs/fuse/dropper.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -63,19 +64,26 @@ static bool list_change(struct call *c, bool is_inherited)
 static void copy_if_cached(struct call *c)
 {
     struct caches *caches = &c->frontend->caches;
-    if (c->overlap.kind != OVERLAP_DIRECT_WRITE || !pages_are_used(caches->pages, c->overlap.ino))
+    const struct overlap *o = &c->overlap;
+    bool is_direct = o->kind == OVERLAP_DIRECT_WRITE;
+    if (is_direct
+            ? !pages_are_used(caches->pages, o->ino)
+            : o->kind != OVERLAP_CACHED_WRITE || !changed_bytes_need_copy(c->frontend, o->ino))
         return;
     const struct fs_command write = command_of(c);
     uint8_t *copy = malloc(write.data_size + 1);
     ASSERT(copy); /* without it, a mapping could undo the write */
     memcpy(copy, write.data, write.data_size);
-    c->u.change.met_pages = pages_may_be_dirty(caches->pages, c->overlap.ino);
+    c->u.change.met_pages = is_direct && pages_may_be_dirty(caches->pages, o->ino);
     overlaps_set_bytes(&caches->overlaps, &c->overlap, copy);
 }
 
 static void submit_listed(struct call *c)
 {
-    copy_if_cached(c);
+    if (c->overlap.kind == OVERLAP_WRITEBACK)
+        changed_bytes_mask(c);
+    else
+        copy_if_cached(c);
     fencing_submit(c);
 }
 
@@ -115,9 +123,8 @@ void shared_pages_end(struct call *c)
     if (o->kind == OVERLAP_NONE)
         return;
     resume_overlaps(overlaps_remove(&c->frontend->caches.overlaps, o));
-    if (o->kind == OVERLAP_DIRECT_WRITE)
-        free(o->bytes);
-    o->bytes = NULL;
+    free(o->kind == OVERLAP_WRITEBACK ? o->command : o->bytes);
+    o->bytes = o->command = NULL;
 }
 
 /* An inherited writeback keeps its sequence number only if this thread submits it. */
@@ -257,8 +264,10 @@ bool shared_pages_hold_read(const struct read_op *op, const struct iovec *pieces
         return !op->is_stale && hold_direct_read(f, op, pieces, count);
     const struct overlap fill = {
         .kind = OVERLAP_FILL, .ino = op->ino, .from = op->offset, .to = op->offset + op->size};
-    if (overlaps_admit_fill(&f->caches.overlaps, &fill, op->overlap_serial) || op->is_stale)
+    if (overlaps_admit_fill(&f->caches.overlaps, &fill, op->overlap_serial) || op->is_stale) {
+        changed_bytes_on_fill(f, op, pieces, count);
         return false;
+    }
     hold(op, &fill, repeat_fill);
     return true;
 }

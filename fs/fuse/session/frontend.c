@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/wait.h"
 #include "fs/fuse/access_times.h"
+#include "fs/fuse/ops/changed_bytes.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -40,6 +41,7 @@
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/sqlite/locks.h"
 #include "fs/fuse/sqlite/turns.h"
+#include "fs/fuse/tables/page_bases.h"
 
 #define STOP_WAIT_MS 1000 /* for threads that hang in the kernel or in the node */
 #define CALL_BITS    48   /* of the kernel's numbers for the calls of one mount */
@@ -72,6 +74,7 @@ static void frontend_free(struct frontend *f)
     stream_files_deinit(&f->stream_files);
     uring_guard_deinit(&f->uring_guard);
     open_files_free(f->open_files);
+    page_bases_free(f->caches.bases);
     overlaps_deinit(&f->caches.overlaps);
     lost_pages_deinit(&f->lost_pages);
     if (!f->session) /* otherwise the session has closed it */
@@ -291,6 +294,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     bool has_all = settle_init(f) && f->config.mountpoint && f->open_files && f->caches.lookups && f->caches.names &&
                    f->locked && f->inodes.notify && f->caches.dropper.pool &&
                    f->sqlite.frames;
+    has_all &= changed_bytes_init(f);
     has_all &= lost_pages_init(&f->lost_pages, config->lost_pages, config->resumes) == 0;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
@@ -464,6 +468,7 @@ void frontend_before_foreign_change(struct frontend *f, const struct fs_change *
     }
     /* Also if the kernel does not hold it: a reply with the old size may be under way. */
     doubted_sizes_add(&f->doubted_sizes, change->ino);
+    changed_bytes_before_change(f, change);
 }
 
 void frontend_before_install(struct frontend *f)
@@ -570,6 +575,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     pid_locks_tick(f);
     closes_tick(f);
     access_times_tick(f, now_ns);
+    changed_bytes_tick(f, now_ns);
     if (fencing_tick(f))
         frontend_on_stopped(f);
 }

@@ -92,7 +92,8 @@ static bool must_follow(const struct overlap *later, const struct overlap *earli
     if (is_read(earlier) || !intersect(earlier, later))
         return false;
     if (later->kind == OVERLAP_DIRECT_READ)
-        return earlier->kind == OVERLAP_DIRECT_WRITE && earlier->bytes;
+        return earlier->kind == OVERLAP_FOREIGN ||
+               (earlier->kind == OVERLAP_DIRECT_WRITE && earlier->bytes);
     if (earlier->state == OVERLAP_APPLIED)
         return false;
     if (later->kind == OVERLAP_FILL)
@@ -105,7 +106,7 @@ static bool must_wait(const struct overlaps *t, const struct overlap *o)
 {
     if (o->is_inherited)
         return t->is_resuming && o->kind == OVERLAP_WRITEBACK;
-    if (t->is_resuming)
+    if (t->is_resuming || (t->holds_writebacks && o->kind == OVERLAP_WRITEBACK))
         return true;
     for (const struct overlap *e = t->buckets[bucket_of(o)]; e && e != o; e = e->next)
         if (must_follow(o, e))
@@ -160,20 +161,40 @@ bool overlaps_add(struct overlaps *t, struct overlap *o)
     return try_continue(t, o);
 }
 
+void overlaps_add_foreign(struct overlaps *t, struct overlap *o)
+{
+    LOCK_UNTIL_RETURN(t);
+    DL_APPEND(t->buckets[bucket_of(o)], o);
+    t->counts[bucket_of(o)]++;
+    o->state = OVERLAP_APPLIED;
+}
+
 void overlaps_set_bytes(struct overlaps *t, struct overlap *o, uint8_t *bytes)
 {
     LOCK_UNTIL_RETURN(t);
     o->bytes = bytes;
 }
 
-struct overlap *overlaps_on_resumed(struct overlaps *t)
+static struct overlap *take_all_ready(struct overlaps *t)
 {
     struct overlap *ready = NULL;
-    LOCK_UNTIL_RETURN(t);
-    t->is_resuming = false;
     for (size_t bucket = 0; bucket < OVERLAP_BUCKETS; bucket++)
         ready = take_ready(t, bucket, NULL, ready);
     return ready;
+}
+
+struct overlap *overlaps_on_resumed(struct overlaps *t)
+{
+    LOCK_UNTIL_RETURN(t);
+    t->is_resuming = false;
+    return take_all_ready(t);
+}
+
+struct overlap *overlaps_release_writebacks(struct overlaps *t)
+{
+    LOCK_UNTIL_RETURN(t);
+    t->holds_writebacks = false;
+    return take_all_ready(t);
 }
 
 struct overlap *overlaps_on_applied(struct overlaps *t, struct overlap *o, uint64_t offset,
@@ -213,6 +234,15 @@ bool overlaps_on_dropped(struct overlaps *t, struct overlap *o)
     if (o->kind == OVERLAP_DIRECT_WRITE && o->state == OVERLAP_APPLIED) /* for the next daemon */
         set_current(o, o->from, o->to);
     return true;
+}
+
+bool overlaps_have_uncompared(struct overlaps *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    for (const struct overlap *e = t->buckets[ino % OVERLAP_BUCKETS]; e; e = e->next)
+        if (e->ino == ino && e->kind == OVERLAP_WRITEBACK && !e->is_compared)
+            return true;
+    return false;
 }
 
 /* ---- reads ---- */

@@ -11,7 +11,8 @@
  * 3. A READ that fills pages is repeated if it was concurrent with a write. It is therefore known
  *    whether a page has the write.
  * 4. A direct READ returns only after the drop, because its caller may then store into the same
- *    bytes, and rule 2 would undo that store.
+ *    bytes, and rule 2 would undo that store. It also waits for the drop of another host's change
+ *    (fs/fuse/ops/changed_bytes.h).
  *
  * No request that holds a page waits for a drop. All functions are thread-safe, and none blocks. */
 #ifndef FS_FUSE_TABLES_OVERLAPS_H
@@ -31,6 +32,7 @@ enum overlap_kind {
     OVERLAP_WRITEBACK,
     OVERLAP_FILL,
     OVERLAP_DIRECT_READ,
+    OVERLAP_FOREIGN, /* another host's change that the pages may lack */
 };
 
 enum overlap_state {
@@ -52,10 +54,12 @@ struct current_pages {
 struct overlap {
     enum overlap_kind kind;
     uint64_t ino, from, to;
-    /* The data of a writeback, which this table changes. For a direct write, a copy of its data, or
-     * NULL if the file has no pages that could lack it. */
+    /* The data of a writeback, which this table changes. For another write, a copy of its data, or
+     * NULL if the file has no pages that need it. */
     uint8_t *bytes;
-    bool is_inherited; /* the previous daemon has submitted it, so nothing may precede it */
+    uint8_t *command;        /* of a writeback that was masked: the memory that has `bytes` */
+    atomic_bool is_compared; /* a writeback that does not need the bases of its pages any more */
+    bool is_inherited;       /* the previous daemon has submitted it, so nothing may precede it */
 
     /* Set by the table. */
     enum overlap_state state;
@@ -75,6 +79,7 @@ struct overlaps {
     _Atomic uint32_t counts[OVERLAP_BUCKETS]; /* while one is 0, reads do not take the lock */
     _Atomic uint64_t serial;
     atomic_bool is_resuming;
+    atomic_bool holds_writebacks; /* set it before the first request; inherited ones are exempt */
 };
 
 /* @resumes: the kernel is about to resend requests, in any order. Only the changes that the
@@ -85,10 +90,13 @@ void overlaps_deinit(struct overlaps *t);
 /* Returns true if @o may continue immediately. Otherwise a later call will return it. A read that
  * may continue is not listed any more. */
 bool overlaps_add(struct overlaps *t, struct overlap *o);
-/* Sets the copy of a listed direct write, before it is submitted. */
+/* Lists an OVERLAP_FOREIGN, which waits for nothing. */
+void overlaps_add_foreign(struct overlaps *t, struct overlap *o);
+/* Sets the copy of a listed write, before it is submitted. */
 void overlaps_set_bytes(struct overlaps *t, struct overlap *o, uint8_t *bytes);
 /* These return the entries that may now continue, linked by `next_ready`. */
 struct overlap *overlaps_on_resumed(struct overlaps *t);
+struct overlap *overlaps_release_writebacks(struct overlaps *t);
 /* The change @o has taken effect at @offset. @kept is the memory for its pages, which the previous
  * daemon may have filled; or NULL. */
 struct overlap *overlaps_on_applied(struct overlaps *t, struct overlap *o, uint64_t offset,
@@ -97,6 +105,8 @@ struct overlap *overlaps_remove(struct overlaps *t, struct overlap *o);
 /* The kernel has no page from before the change @o any more. False: a writeback in progress may
  * have received its bytes, and would need them again if it were resent. Repeat the call then. */
 bool overlaps_on_dropped(struct overlaps *t, struct overlap *o);
+/* A listed writeback of @ino lacks `is_compared`. */
+bool overlaps_have_uncompared(struct overlaps *t, uint64_t ino);
 
 /* A request for @ino may be listed. */
 static inline bool overlaps_may_have(const struct overlaps *t, uint64_t ino)

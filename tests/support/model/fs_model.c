@@ -812,6 +812,18 @@ static int do_setattr(struct model *m)
     return 0;
 }
 
+/* "A data byte that equals its placeholder stands for the byte that the file already has." */
+static void put_masked(struct model_node *n, uint64_t offset, uint64_t size,
+                       const struct fs_command *c)
+{
+    static uint8_t bytes[WRITE_SIZE_MAX];
+    memcpy(bytes, c->data, size);
+    for (size_t i = 0; i < size; i++)
+        if (bytes[i] == c->mask[i / 240])
+            bytes[i] = n->data ? n->data[offset + i] : 0;
+    put_bytes(n, offset, offset + size, bytes);
+}
+
 static int do_write(struct model *m)
 {
     const struct fs_command *c = m->c;
@@ -829,7 +841,10 @@ static int do_write(struct model *m)
     if (error)
         return error;
     if (size) {
-        put_bytes(n, offset, offset + size, c->data);
+        if (c->flags & FS_WRITE_MASKED)
+            put_masked(n, offset, size, c);
+        else
+            put_bytes(n, offset, offset + size, c->data);
         if (offset + size > n->attr.size)
             n->attr.size = offset + size;
         if (c->flags & FS_WRITE_APPEND)

@@ -159,4 +159,8 @@ void model_vary_change(const struct model *m, struct prng *prng, uint64_t node,
         c->through = 2; /* an old descriptor; the handles of locks are odd */
     if (m->level >= LEVEL_SEVENTH && c->op == FS_WRITE && !c->flags && one_in(prng, 5))
         c->flags = FS_WRITE_MAPPED;
+    if (m->level >= LEVEL_MASKED_WRITES && c->op == FS_WRITE && one_in(prng, 2)) {
+        c->flags |= FS_WRITE_MASKED;
+        c->mask = c->data; /* any bytes are a mask */
+    }
 }

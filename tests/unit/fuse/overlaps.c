@@ -173,3 +173,26 @@ Test(overlaps, a_resent_write_follows_a_writeback_that_was_submitted_before_the_
     cr_assert_null(writeback.next_ready);
     cr_assert_eq(overlaps_remove(&table, &writeback), &direct);
 }
+
+Test(overlaps, only_direct_reads_wait_for_the_drop_of_another_hosts_change)
+{
+    struct overlap foreign = entry(OVERLAP_FOREIGN, FROM, TO, NULL);
+    struct overlap read = entry(OVERLAP_DIRECT_READ, 0, PAGE, NULL);
+    overlaps_add_foreign(&table, &foreign);
+    cr_expect(overlaps_admit_fill(&table, &fill, overlaps_serial(&table)));
+    cr_expect(overlaps_add(&table, &writeback));
+    cr_expect_not(overlaps_add(&table, &read));
+    cr_expect(overlaps_have_uncompared(&table, INO));
+    writeback.is_compared = true;
+    cr_expect_not(overlaps_have_uncompared(&table, INO));
+    cr_expect_eq(overlaps_remove(&table, &foreign), &read);
+}
+
+Test(overlaps, a_held_writeback_keeps_its_place)
+{
+    table.holds_writebacks = true;
+    cr_expect_not(overlaps_add(&table, &writeback));
+    cr_expect_not(overlaps_add(&table, &direct));
+    cr_expect_eq(overlaps_release_writebacks(&table), &writeback);
+    cr_expect_eq(overlaps_remove(&table, &writeback), &direct);
+}

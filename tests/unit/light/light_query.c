@@ -573,7 +573,8 @@ static void check_entered(void)
             cr_assert_not(is_cached, "slot %" PRIu64 " has entered a chunk", light.slot);
             seen.foreign += command->node == FOREIGN;
             seen.copied += command->node == OWN;
-        } else if (c.op == FS_WRITE && !(c.flags & FS_WRITE_APPEND) && c.offset <= i * CHUNK_SIZE &&
+        } else if (c.op == FS_WRITE && !(c.flags & (FS_WRITE_APPEND | FS_WRITE_MASKED)) &&
+                   c.offset <= i * CHUNK_SIZE &&
                    c.offset + c.data_size >= i * CHUNK_SIZE + label->size) {
             cr_assert_eq(checked_read((struct range){0, c.ino, i * CHUNK_SIZE, CHUNK_SIZE}), 0);
             seen.own++;
@@ -614,6 +615,11 @@ static struct fs_command next_command(bool needs_data)
         c = tree_snapshot_history_next(&h);
     while (c.op == FS_MKDIR || c.op == FS_LINK || (needs_data && !changes_data(&c)));
     c.parent = c.new_parent = dir;
+    if (store_level(newest.store) >= LEVEL_MASKED_WRITES && c.op == FS_WRITE &&
+        c.data_size <= CHUNK_SIZE && below(3) == 0) { /* it needs at most two chunks */
+        c.flags |= FS_WRITE_MASKED;
+        c.mask = c.data;
+    }
     if (c.op == FS_SYMLINK) { /* files take most of the usual names */
         c.name = h.base.name;
         c.name_size = (uint32_t)snprintf(h.base.name, sizeof h.base.name, "%" PRIu64, newest.slot);

@@ -241,6 +241,25 @@ Test(lost, small_writes_restore_a_chunk_once_they_have_replaced_every_byte)
     cr_expect(same_digest(store_fixture_digest(&victim), store_fixture_digest(&intact)));
 }
 
+Test(lost, a_masked_write_restores_only_its_new_bytes)
+{
+    static uint8_t data[CHUNK_SIZE];
+    static uint8_t mask[CHUNK_SIZE / WRITE_MASK_GROUP + 1];
+    teardown();
+    make_both(LEVEL_MASKED_WRITES);
+    corrupt(0, 100);
+    memset(data + 1, 'm', CHUNK_SIZE - 1);
+    apply_both(&(struct fs_command){.op = FS_WRITE,
+                                    .ino = inos[0],
+                                    .flags = FS_WRITE_MASKED,
+                                    .data = data,
+                                    .data_size = CHUNK_SIZE,
+                                    .mask = mask});
+    cr_expect_eq(count_lost(&victim), 1);
+    write_both(0, 0, "z", 1);
+    cr_expect_eq(count_lost(&victim), 0);
+}
+
 Test(lost, the_bytes_of_an_aborted_batch_restore_nothing)
 {
     uint64_t blocks = 1000;
