@@ -179,7 +179,9 @@ static bool settle(struct frontend *f, uint64_t ino, struct doubt doubt)
     struct doubt latest = doubt;
     uint64_t size = size_of(f, ino);
     doubts_find(f->caches.doubts, ino, &latest);
-    if (!drop_pages(f, ino, latest.from, latest.to) && !await_inode(f, ino))
+    bool is_dropped = drop_pages(f, ino, latest.from, latest.to);
+    f->caches.dropper.after_round(f, ino, doubts_round_slot(f->caches.doubts, ino));
+    if (!is_dropped && !await_inode(f, ino))
         return false;
     if (doubt.may_be_large || doubt.has_old_rights || awaits_attributes(f, ino, 0))
         correct_for_round(f, ino, doubt);
