@@ -1,9 +1,9 @@
-/* fs/fuse/open_mode.h: collects the facts from which fs/fuse/descriptor.h chooses the mode of a new
- * descriptor. Any thread that serves a request. */
+/* fs/fuse/open_mode.h: collects the facts from which fs/fuse/cache/descriptor.h chooses the mode of
+ * a new descriptor. Any thread that serves a request. */
 #ifndef FS_FUSE_OPEN_MODE_H
 #define FS_FUSE_OPEN_MODE_H
 
-#include "fs/fuse/descriptor.h"
+#include "fs/fuse/cache/descriptor.h"
 #include "fs/fuse/frontend_internal.h"
 
 /* Returns FILE_IS_ELF or 0, for the regular file @ino that is opened with @flags. It reads the file

@@ -1,4 +1,4 @@
-"""The mode of a descriptor depends on the mount, the file, its opener and the kernel (fs/fuse/descriptor.c)."""
+"""The mode of a descriptor depends on the mount, the file, its opener and the kernel (fs/fuse/cache/descriptor.c)."""
 import ctypes, errno, mmap, os, select, shutil
 
 import light_member, outages, releases

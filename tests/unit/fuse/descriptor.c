@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "fs/fuse/descriptor.h"
+#include "fs/fuse/cache/descriptor.h"
 
 static bool has_all(unsigned facts, unsigned wanted)
 {

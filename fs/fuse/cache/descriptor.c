@@ -1,4 +1,4 @@
-#include "fs/fuse/descriptor.h"
+#include "fs/fuse/cache/descriptor.h"
 
 /* The first rule that matches decides. The last one always matches. */
 static const struct rule {

@@ -1,11 +1,11 @@
-/* fs/fuse/descriptor.h: decides how a new descriptor of a regular file is served.
+/* fs/fuse/cache/descriptor.h: decides how a new descriptor of a regular file is served.
  *
  * A cached descriptor is faster, but only a direct one (FOPEN_DIRECT_IO) has atomic writes, and
  * exact reads while the file grows: the kernel finds the last page before it loads the size, and a
  * reader that is preempted in between copies NUL bytes. The choice is made at open, and lasts until
  * the descriptor is closed. Pure. */
-#ifndef FS_FUSE_DESCRIPTOR_H
-#define FS_FUSE_DESCRIPTOR_H
+#ifndef FS_FUSE_CACHE_DESCRIPTOR_H
+#define FS_FUSE_CACHE_DESCRIPTOR_H
 
 enum descriptor_fact {
     OPEN_READS = 1 << 0,
