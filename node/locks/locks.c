@@ -9,9 +9,11 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/fuse/look.h"
 #include "fs/store/read/lock_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
+#include "node/writebehind/writebehind.h"
 #include "base/text/advice.h"
 
 struct listing {
@@ -104,10 +106,15 @@ static void list_dependents(void *context, uint64_t ino, const struct lock *l, b
 
 static int read_locks(struct listing *list)
 {
-    struct store_reader *reader;
-    int rc = store_look(list->host->store, &reader);
+    struct store_reader *stored;
+    struct look look;
+    int rc = store_look(list->host->store, &stored);
     if (rc < 0)
         return rc;
+    /* A program can hold a lock that is still in the write buffer. After a crash, the store must
+     * catch up before that buffer can be read. */
+    bool has_buffer = look_from(&look, stored, writebehind_buffer(list->host->writebehind)) == 0;
+    struct store_reader *reader = has_buffer ? look.both : stored;
     list->reader = reader;
     list->room = LOCKS_MAX;
     rc = store_locks(reader, take_room, list);
@@ -117,7 +124,9 @@ static int read_locks(struct listing *list)
         rc = store_locks(reader, list_dependents, list);
         frontend_list_local_waits(list->host->mount.frontend, list_local, list);
     }
-    store_look_end(reader);
+    if (has_buffer)
+        look_from_end(&look);
+    store_look_end(stored);
     return rc;
 }
 

@@ -1,5 +1,5 @@
 """The other hosts wait at most 2 s for a directory whose claimer has failed."""
-import fcntl, functools, os, signal, threading, time
+import fcntl, functools, json, os, signal, threading, time
 
 from call_ledger import read_file
 from harness import PAXFS, STALL_MAX_S, check, note, now, run, test, wait_until
@@ -142,3 +142,18 @@ def a_claimer_that_writes_to_a_frozen_disk_yields_within_2_s_and_keeps_its_lock(
 @test(up=False)
 def a_leader_that_writes_to_a_frozen_disk_yields_within_2_s(c):
     freeze_claimer(c, True, 2 * STALL_MAX_S)
+
+
+@test(up=False)
+def a_host_lists_a_lock_that_is_only_in_its_write_buffer(c):
+    c.give_disk(1, 4 << 30)
+    c.up()
+    with open(os.path.join(c.claim(1, "claimed"), "file"), "wb", 0) as f:
+        inode = os.fstat(f.fileno()).st_ino
+        c.freeze_disk(1)
+        try:
+            fcntl.flock(f, fcntl.LOCK_EX)
+            listed = json.loads(run(PAXFS, "locks", "--json", "--state", c.state(1)).output)
+        finally:
+            c.thaw_disk(1)
+    check([lock["inode"] for lock in listed["locks"]] == [inode], "listed: %s" % listed)
