@@ -155,8 +155,8 @@ static int64_t do_read(const struct step *s, int fd, uint64_t *hash)
 {
     struct transfer t = transfer_of(s, fd);
     struct stat st;
-    /* io_uring can be refused after a short read, and both it and AIO can report the end of the
-     * file at the cached size (EXCEPTIONS.md). */
+    /* io_uring can be refused after a short read (EXCEPTIONS.md). Below LEVEL_SETTLING, both it
+     * and AIO can report the end of the file at the cached size. */
     int64_t size = perform(s, &t);
     if (size == -EINTR && s->flags == BY_URING)
         size = perform(s, &t);

@@ -159,7 +159,7 @@ static void do_mknod(struct scene *c)
 }
 
 /* Who may change attributes through a descriptor is judged by its kernel, which asks nobody for the
- * owner: it is as new as the last look at the file on that host (EXCEPTIONS.md). */
+ * owner: below LEVEL_SETTLING, it is as new as the last look at the file on that host. */
 static int looked_at(int fd)
 {
     struct stat st;
@@ -322,8 +322,8 @@ static void do_seek_data(struct scene *c)
     lseek(fd, before, SEEK_SET);
 }
 
-/* A mapping of the file where it has data: what is beyond its last page is a signal's affair. Pages
- * are as new as the last look at the file on their host (EXCEPTIONS.md): fstat is one. */
+/* A mapping of the file where it has data: what is beyond its last page is a signal's affair. Below
+ * LEVEL_SETTLING, pages are as new as the last look at the file on their host: fstat is one. */
 static void do_mmap(struct scene *c)
 {
     const struct step *s = c->s;

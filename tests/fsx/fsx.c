@@ -147,7 +147,7 @@ static void written(int64_t at, int64_t size)
         file.size = at + size;
 }
 
-/* This host's kernel hears what others did. docs/EXCEPTIONS.md says where that is needed. */
+/* This host's kernel hears what others did. Below LEVEL_SETTLING, their calls do not wait for it. */
 static void look(const struct step *s)
 {
     struct stat st = {0};
@@ -155,7 +155,7 @@ static void look(const struct step *s)
          st.st_size);
 }
 
-/* An AIO read ends at the kernel's cached size (docs/EXCEPTIONS.md). */
+/* An AIO read ends at the kernel's cached size. */
 static ssize_t transfer(const struct step *s, enum way way, bool writes, size_t size)
 {
     int fd = file.fd[s->host][way];

@@ -186,7 +186,7 @@ static bool try_access(struct observer *l)
     return is_right;
 }
 
-/* Only a persistent wrong result is a failure; see docs/EXCEPTIONS.md. */
+/* Only a persistent wrong result is a failure, since a chmod can race with the check. */
 static bool access_as_other(struct observer *l)
 {
     return try_access(l) || try_access(l) || try_access(l);

@@ -73,7 +73,7 @@ static bool shows_file(const struct state *state, const struct result *result, u
         (result->error == ESTALE || result->error == ENOENT))
         return true;
     if (!result->id && S_ISDIR(file->mode) && result->error == ESTALE)
-        return true; /* a moved directory; see docs/EXCEPTIONS.md */
+        return true; /* a moved directory; see docs/internals/rare-cases.md */
     if (result->of == RESULT_PERMISSION)
         return result->error == (result->is_other && !(file->mode & S_IRGRP) ? EACCES : 0);
     if (result->error != 0)

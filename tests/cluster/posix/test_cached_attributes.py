@@ -1,6 +1,6 @@
 """The calls in which the kernel uses its cached size, mode or times, after another host has changed them.
 
-docs/EXCEPTIONS.md lists those that can act on an old value. They must be exact after an fstat."""
+At every feature level, they must be exact after an fstat. tests/cluster/exact has them without one."""
 import errno, fcntl, mmap, os, resource, signal, struct
 
 from cached_files import MORE, NEW, OLD, Files, grow, readable
