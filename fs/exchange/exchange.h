@@ -86,6 +86,11 @@ void exchange_tick(struct exchange *x, const struct exchange_members *members, u
 bool exchange_receive(struct exchange *x, uint32_t member, const struct file_report *report,
                       uint64_t now_ns);
 
+/* The other hosts may have stopped waiting for this one, as after a pause. Greets them. */
+void exchange_on_return(struct exchange *x, uint64_t now_ns);
+/* True until each of them has answered that greeting, but for at most one lease. */
+[[nodiscard]] bool exchange_is_returning(const struct exchange *x, uint64_t now_ns);
+
 struct exchange_host {
     void *context;
     bool is_excused;

@@ -30,13 +30,15 @@ struct exchange_peer {
     /* This host's reports to it. */
     uint64_t sent, asked; /* the last serial, and the last with `wants_reply` */
     uint64_t complete;    /* the last serial with `is_complete` */
+    uint64_t echoed;      /* the last echo */
+    uint64_t greeting;    /* the first serial since the return that makes it wait; 0: none yet */
     bool was_excused;
     bool is_due, wants_reply;                     /* the next one */
     struct changed_file owed[REPORT_CHANGED_MAX]; /* what the last one has left unsettled */
     uint32_t owed_count;
 
     uint64_t silence_ns; /* excludes the time in which this host did not run */
-    bool is_silent;
+    bool is_silent, is_heard_by_others;
 };
 
 struct exchange {
@@ -44,6 +46,7 @@ struct exchange {
     void (*wake)(void *context);
     void *context;
     uint64_t life, self, started_ns, ticked_ns, serial;
+    uint64_t returning_until_ns;
     _Atomic uint32_t peer_mask;
     atomic_bool is_due, is_owing;
     struct exchange_peer peers[MEMBERS_MAX];

@@ -45,9 +45,9 @@ static void tend_peer(struct exchange *x, uint32_t member, const struct exchange
         *p = (struct exchange_peer){.node = members->nodes[member], .received_ns = x->started_ns};
     if (p->node == 0)
         return;
-    bool is_heard = members->heard_by_others >> member & 1;
+    p->is_heard_by_others = members->heard_by_others >> member & 1;
     p->silence_ns += MIN(now_ns - x->ticked_ns, TICK_NS_MAX);
-    p->is_silent |= p->silence_ns >= (is_heard ? RELAYED_NS : EXCHANGE_LEASE_NS);
+    p->is_silent |= p->silence_ns >= (p->is_heard_by_others ? RELAYED_NS : EXCHANGE_LEASE_NS);
     if (now_ns >= p->sent + EXCHANGE_REPORT_NS)
         x->is_due = p->is_due = true;
 }
@@ -68,7 +68,32 @@ void exchange_tick(struct exchange *x, const struct exchange_members *members, u
     exchange_finish(ended);
 }
 
+void exchange_on_return(struct exchange *x, uint64_t now_ns)
+{
+    LOCK_UNTIL_RETURN(x);
+    x->returning_until_ns = now_ns + EXCHANGE_LEASE_NS;
+    for (struct exchange_peer *p = x->peers; p < x->peers + MEMBERS_MAX; p++)
+        p->greeting = 0;
+}
+
+/* A host that no member hears can complete no change. An excused host may hear no member. */
+bool exchange_is_returning(const struct exchange *x, uint64_t now_ns)
+{
+    if (now_ns >= x->returning_until_ns)
+        return false;
+    for (const struct exchange_peer *p = x->peers; p < x->peers + MEMBERS_MAX; p++)
+        if (p->node != 0 && (p->was_excused || !p->is_silent || p->is_heard_by_others) &&
+            (p->greeting == 0 || p->last.echo < p->greeting))
+            return true;
+    return false;
+}
+
 /* ---- receiving ---- */
+
+static bool must_greet(const struct exchange *x, const struct exchange_peer *p, uint64_t now_ns)
+{
+    return p->greeting == 0 && now_ns < x->returning_until_ns;
+}
 
 static bool is_newer(const struct file_report *a, const struct file_report *b)
 {
@@ -107,7 +132,7 @@ bool exchange_receive(struct exchange *x, uint32_t member, const struct file_rep
         p->silence_ns = 0;
         p->is_silent = false;
     }
-    if (report->wants_reply)
+    if (report->wants_reply || (is_progress && must_greet(x, p, now_ns)))
         x->is_due = p->is_due = true;
     struct exchange_wait *ended = exchange_advance(x, now_ns);
     pthread_mutex_unlock(&x->lock);
@@ -156,7 +181,12 @@ static bool begin_report(struct exchange *x, struct exchange_peer *p, bool is_du
     r->serial = p->sent = x->serial = MAX(x->serial + 1, now_ns);
     r->echo_life = p->last.life;
     r->echo = p->last.serial;
-    r->wants_reply = p->wants_reply;
+    r->wants_reply = p->wants_reply || (must_greet(x, p, now_ns) && !r->is_excused);
+    if (r->is_excused)
+        p->greeting = 0;
+    else if (p->greeting == 0 && r->echo != p->echoed) /* only that ends a silence */
+        p->greeting = r->serial;
+    p->echoed = r->echo;
     p->asked = r->wants_reply ? r->serial : p->asked;
     p->complete = r->is_complete ? r->serial : p->complete;
     p->was_excused = r->is_excused;

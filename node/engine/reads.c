@@ -103,9 +103,17 @@ void reads_publish(struct reads *r, const struct paxos_view *view)
     leave_publish(&r->holding, view->lease.bound, view->lease.until_ns, is_renewed);
 }
 
+void reads_withhold(struct reads *r, bool is_withheld)
+{
+    if (r->is_withheld != is_withheld) /* spares the workers' caches */
+        r->is_withheld = is_withheld;
+}
+
 bool reads_may_begin(struct reads *r)
 {
     uint64_t slot;
+    if (r->is_withheld)
+        return false;
     if (leave_lasts(&r->leading, &slot))
         return true;
     return leave_lasts(&r->holding, &slot) && store_applied(r->store) >= slot;
@@ -410,8 +418,11 @@ static bool index_one(struct reads *r, uint64_t number, uint64_t slot, uint64_t 
     pthread_mutex_lock(&r->lock);
     struct request *first = r->waiting[WAIT_LEADER];
     struct request *request = first && first->read <= number ? first : NULL;
-    bool ready = slot <= applied && !r->waiting[WAIT_APPLY];
-    if (request) {
+    bool ready = slot <= applied && !r->waiting[WAIT_APPLY] && !r->is_withheld;
+    if (request && r->is_withheld) {
+        take_out(request);
+        wait_in(r, request, WAIT_READ_INDEX);
+    } else if (request) {
         take_out(request);
         request->read = slot; /* from now on: the slot */
         atomic_store(&request->wait.slot, slot);

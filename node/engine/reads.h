@@ -57,6 +57,7 @@ struct reads {
     uint64_t number; /* of the newest read; loop thread */
 
     struct read_leave leading, holding;
+    atomic_bool is_withheld;
     _Atomic uint64_t lent_until_ns; /* the kernel may believe what it was told, but no longer */
 
     _Atomic uint32_t user_reads;      /* on the mount, since the core's previous tick */
@@ -118,6 +119,8 @@ void reads_cancel(struct reads *r, struct request *request);
 /* Loop thread. Publish what the core says, before any effect of the same step is performed: a
  * hand-over must not overtake it. */
 void reads_publish(struct reads *r, const struct paxos_view *view);
+/* Loop thread. While @is_withheld, reads use no lease, and ask for a read index again. */
+void reads_withhold(struct reads *r, bool is_withheld);
 /* Loop thread: take what came in. Returns the number to give the core's EVENT_READ, or 0 if none.
  */
 uint64_t reads_gather(struct reads *r);

@@ -9,6 +9,9 @@
 #include "node/host/room.h"
 #include "node/host/roster.h"
 
+/* After a longer pause, other hosts may regard this one as silent. */
+constexpr uint64_t PAUSE_NS = EXCHANGE_LEASE_NS - 2 * EXCHANGE_REPORT_NS;
+
 int settling_init(struct settling *s, struct host *h)
 {
     *s = (struct settling){.host = h,
@@ -89,10 +92,17 @@ static void send_reports(struct settling *s)
         driver_on_report(h->driver, owed);
 }
 
+/* A host serves no read until the others wait for it again. Otherwise their next change could
+ * return while this kernel has the page that the read has filled. */
 void settling_drain(struct settling *s)
 {
+    uint64_t now_ns = clock_now_ns();
+    if (now_ns - s->drained_ns >= PAUSE_NS)
+        exchange_on_return(s->exchange, now_ns);
+    s->drained_ns = now_ns;
     if (exchange_is_due(s->exchange))
         send_reports(s);
+    reads_withhold(&s->host->reads, exchange_is_returning(s->exchange, now_ns));
 }
 
 /* Nobody waits for an excused host, so it drops the pages of the files that others change. */
@@ -159,6 +169,8 @@ void settling_tick(void *settling)
         frontend_drop_all_pages(h->mount.frontend);
     }
     tell_members(s, heard_by_others, now_ns);
+    if ((was_excused && !s->was_excused) || (s->is_cut_off && !host_has_leader(h)))
+        exchange_on_return(s->exchange, now_ns);
     if (s->was_excused != was_excused)
         send_reports(s);
     settling_drain(s);

@@ -16,6 +16,7 @@ struct settling {
     uint64_t announced, announced_ns;
     bool is_behind, is_stuck;
     bool was_excused;
+    uint64_t drained_ns;
 };
 
 /* 0 or -ENOMEM. */
@@ -26,7 +27,7 @@ void settling_stop(struct settling *s);
 /* Call it before a mount is served, which may be before the first tick. */
 void settling_on_mount(struct settling *s);
 void settling_tick(void *settling);
-/* Sends the reports that are due. */
+/* Sends the reports that are due. Call it before reads are served. */
 void settling_drain(struct settling *s);
 void settling_on_message(void *settling, uint32_t seat, const struct peer_message *m);
 

@@ -1,5 +1,5 @@
 """For which hosts a change waits, and that no host, fault or other change makes it wait forever."""
-import ctypes, os, shlex, threading
+import ctypes, os, shlex, threading, time
 
 import outages, releases
 from cached_files import Stalls, allow_stalls, readable
@@ -96,6 +96,36 @@ def a_cut_off_host_blocks_no_writer_and_drops_its_pages(c):
 def a_host_with_a_frozen_disk_blocks_no_writer_and_drops_its_pages(c):
     prepare(c.give_disks(outages.WRITE_BEHIND_DISK).up())
     check_outage(c, outages.frozen, drops_pages=True)
+
+
+def check_return(c, outage):
+    def play(number):
+        with outage(c, reader):
+            Call("the first write", lambda: os.pwrite(fd, text(0, 100), 0)).result()
+            time.sleep(1) # until the reader has lost its lease, and counts as cut off
+        check(os.pread(own, 100, 0) == text(0, 100), "a read has old data")
+        for step in range(1, 21):
+            mapping.read()
+            os.pwrite(fd, text(step, 100), 0)
+            found = mapping.read()
+            check(found == padded(text(step, 100)), "round %d, write %d: the mapping has %s" % (number, step, describe(found)))
+    leader = c.leader()
+    writer, reader = (k for k in c.running() if k != leader)
+    name = os.path.basename(new_file(c, reader, text(0, 100))[0])
+    with descriptor(c.mnt(writer, name), os.O_WRONLY) as fd, descriptor(c.mnt(reader, name)) as own, \
+            mapping_of(c.mnt(reader, name)) as mapping:
+        for number in range(4):
+            play(number)
+
+
+@test(unfinished=True)
+def a_host_that_serves_again_after_a_pause_is_waited_for(c):
+    check_return(c, outages.pause)
+
+
+@test(unfinished=True)
+def a_host_that_serves_again_after_a_cut_is_waited_for(c):
+    check_return(c, outages.cut)
 
 
 @test(unfinished=True)
