@@ -129,10 +129,8 @@ def writeback_is_refused_only_for_the_fenced_service(c):
         doomed = Mapping(s, old.service.process(), "a killed process")
         unaffected = Mapping(s, unrelated, "an unrelated service")
         database, name = open_wal_database(s)
-        with outages.cut(c, s.victim):
+        with s.cut_with_stores(synced, unmapped, overwritten, doomed, unaffected):
             s.take_over(old)
-            for mapping in synced, unmapped, overwritten, doomed, unaffected:
-                mapping.store()
             s.standby.call(write, s.there(overwritten.name), NEW)
             doomed.process.kill()
         s.await_return()
@@ -141,8 +139,10 @@ def writeback_is_refused_only_for_the_fenced_service(c):
         check(old.process.call(load, synced.address) == ORIGINAL, "the mapping still contains the refused data")
         unmapped.close()
         unmapped.check_contains(ORIGINAL)
-        overwritten.check_contains(NEW)
         doomed.process.end()
+        for mapping in overwritten, doomed: # no call has reported their writebacks yet (docs/EXCEPTIONS.md)
+            check(s.witness.errno(read, s.here(mapping.name)) in (0, errno.EIO), "the first read has another error")
+        overwritten.check_contains(NEW)
         doomed.check_contains(ORIGINAL)
         check(old.process.fork().errno(store_and_sync, of_child.address) == errno.EIO, "msync by a child did not fail")
         of_child.check_contains(ORIGINAL)
@@ -189,10 +189,9 @@ def dirty_pages_do_not_outlast_the_fence(c):
         early, late = ([s.owner(kind) for kind in LOCK_KINDS] for _ in range(2))
         mappings = {old: Mapping(s, old.service.process(), "the owner of " + old.name) for old in early + late}
         unaffected = Mapping(s, s.services.new().process(), "an unrelated service")
-        with outages.cut(c, s.victim):
+        with s.cut_with_stores(*(mappings[old] for old in early)):
             s.take_over(*early, *late)
             for old in early:
-                mappings[old].store()
                 old.process.begin(os.close, old.fd)
         for old in early:
             old.process.errno()

@@ -3,7 +3,7 @@ import errno, os, shutil
 
 import outages
 from failovers import Changes, Mapping, scene
-from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, load, lock, read, write
+from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, lock, read, write
 from harness import check, test, wait_until
 from rejoining import await_back, member
 
@@ -52,14 +52,10 @@ def check_stages(c, s, before_revocation=nothing, after_revocation=nothing, afte
     s.take_over(applicant)
     applicant.begin()
     wait_until(lambda: any(record["state"] == "waiting" for record in outages.locks(c, s.third)), 10, "a service waits")
-    for mapping in dirty: # the end of the fence has dropped the pages, and a page fault needs a quorum
-        mapping.process.call(load, mapping.address)
 
-    with outages.cut(c, s.victim):
+    with s.cut_with_stores(*dirty):
         for changes in refused + applied + [abandoned]:
             changes.begin()
-        for mapping in dirty:
-            mapping.store()
         s.standby.call(os.close, applicant.standbys_fd)
         before_revocation()
         s.take_over(revoked, killed, applicant)

@@ -2,7 +2,7 @@
 import contextlib, errno, os
 
 import outages
-from file_changes import (CHANGES, ORIGINAL, begin_changes, describe, finish_changes, lock, make_changes, map_page,
+from file_changes import (CHANGES, ORIGINAL, begin_changes, describe, finish_changes, load, lock, make_changes, map_page,
                           munmap, open_locked, prepare_changes, read, store, write)
 from harness import check, now, wait_until
 from services import Services
@@ -56,6 +56,18 @@ class Scene:
         """The standby waits for each of the locks @held."""
         for one in held:
             one.standbys_fd = self.standby.call(open_locked, self.there(one.name), one.kind)
+
+    @contextlib.contextmanager
+    def cut_with_stores(self, *mappings):
+        """Cuts the victim off, and modifies @mappings before its daemon can notice the cut and drop their pages."""
+        for mapping in mappings:
+            mapping.process.call(load, mapping.address)
+        with contextlib.ExitStack() as outage:
+            with outages.pause(self.c, self.victim):
+                outage.enter_context(outages.cut(self.c, self.victim))
+                for mapping in mappings:
+                    mapping.store()
+            yield
 
     def await_return(self):
         """Wait until the victim has a new session."""

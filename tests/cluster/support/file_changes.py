@@ -43,7 +43,7 @@ def write(path, data):
 # ---- mappings. The module mmap would duplicate the descriptor, and block all threads during a page fault.
 
 def map_page(fd):
-    """Returns the address of the file's first page. It is locked in memory, so a store needs no quorum."""
+    """Returns the address of the file's first page. It is locked in memory, so only paxfs can drop it."""
     address = checked(libc.mmap(None, PAGE, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd, 0))
     checked(libc.mlock(address, PAGE))
     return address
