@@ -337,7 +337,7 @@ def cut_before_commit(r):
 
 
 def cut_before_query(r):
-    """SQLite has all pages in its own cache, so the lock is the only call that can stop the query."""
+    """SQLite has all pages in its own cache, so only the lock or the mapped index can stop the query."""
     r.need_locking("fcntl", "ofd")
     service, reader = r.service, r.processes[1]
     r.commit_once()
@@ -350,8 +350,8 @@ def cut_before_query(r):
         r.start(r.successor())
         r.commit_once()
         reader.begin(do, "query")
-        wait_until(lambda: reader.has_returned() or str(reader.pid) in outages.paxfs(r.c, k, "ps").output, 20,
-                   "the query waits or ends")
+        wait_until(lambda: reader.has_returned() or outages.waits_for_page(reader.pid) or
+                   str(reader.pid) in outages.paxfs(r.c, k, "ps").output, 20, "the query waits or ends")
     end_instance(service, [reader])
 
 

@@ -54,6 +54,12 @@ def is_stopped(pid):
         return all(state(thread) == "T" for thread in os.listdir("/proc/%d/task" % pid))
 
 
+def waits_for_page(pid):
+    """Such a process may have no request of its own, if the page is being dropped or read for another one."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open("/proc/%d/wchan" % pid) as f:
+        return f.read().startswith(("folio_wait", "__folio_lock", "fuse_wait_on"))
+
+
 def stop_daemon(c, k):
     c.signal(k, signal.SIGSTOP)
     pid = c.pid(k)
