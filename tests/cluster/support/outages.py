@@ -47,11 +47,18 @@ def reasons(c, k):
 
 
 def is_stopped(pid):
+    """A thread that drops a modified page waits in the kernel for its own daemon, and stops only afterwards."""
+    def notifies(thread):
+        with open("/proc/%d/task/%s/syscall" % (pid, thread)) as f:
+            words = f.read().split()
+        return len(words) > 3 and os.readlink("/proc/%d/fd/%d" % (pid, int(words[1], 16))) == "/dev/fuse"
+
     def state(thread):
         with open("/proc/%d/task/%s/stat" % (pid, thread)) as f:
             return f.read().rpartition(")")[2].split()[0]
     with contextlib.suppress(FileNotFoundError, ProcessLookupError): # a thread has exited
-        return all(state(thread) == "T" for thread in os.listdir("/proc/%d/task" % pid))
+        return state(pid) == "T" and all(state(thread) == "T" or (state(thread) == "D" and notifies(thread))
+                                         for thread in os.listdir("/proc/%d/task" % pid))
 
 
 def waits_for_page(pid):
