@@ -2,7 +2,7 @@
 it."""
 import mmap, os, signal, threading, time
 
-from harness import check, check_in_time, note, now, run, skip, test, wait_until
+from harness import check, check_in_time, note, now, skip, test, wait_until
 from kernels import kernel, require_cache_none
 from page_cache import read_through_cache
 
