@@ -337,11 +337,11 @@ void threads_record_loss(void *context, uint64_t generation, uint64_t changes)
     losses_record(&((struct node *)context)->losses, generation, changes);
 }
 
-uint64_t threads_on_refused(void *context, uint64_t ino)
+struct stream_descriptors threads_on_refused(void *context, uint64_t ino)
 {
     struct mount *m = &((struct node *)context)->host.mount;
     LOCK_UNTIL_RETURN(m);
-    return m->frontend ? frontend_on_refused(m->frontend, ino) : 0;
+    return m->frontend ? frontend_on_refused(m->frontend, ino) : (struct stream_descriptors){};
 }
 
 bool threads_is_database(void *context, uint64_t ino)

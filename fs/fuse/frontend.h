@@ -194,7 +194,7 @@ void frontend_on_installed(struct frontend *f);
  * the kernel's caches, so that every later call reaches the daemon. */
 void frontend_on_stopped(struct frontend *f);
 /* Any thread. The callbacks `on_refused` and `is_database` of node/writebehind/writebehind.h. */
-uint64_t frontend_on_refused(struct frontend *f, uint64_t ino);
+struct stream_descriptors frontend_on_refused(struct frontend *f, uint64_t ino);
 bool frontend_has_database(struct frontend *f, uint64_t ino);
 
 /* From the loop, about ten times a second: end what waited longer than timeo, and what a signal

@@ -3,9 +3,11 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/scoped_lock.h"
+#include "consensus/state/fences.h"
 
 /* In a core dump, a hole up to this size saves little space, and is filled. */
 enum { CORE_GAP_MAX = CHUNK_SIZE };
@@ -338,61 +340,87 @@ int streams_file_error(struct streams *s, uint64_t ino)
     return 0;
 }
 
+static bool is_writer_gone(const struct stream *t)
+{
+    return t->handle == LATE_HANDLE && t->writer == STREAM_WRITER_GONE;
+}
+
 int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle)
 {
     LOCK_UNTIL_RETURN(s);
     FOR_EACH_STREAM(s, t)
     {
-        if (t->ino != ino || !has_file_error(t))
-            continue;
-        bool fails_once = t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_ENDED;
-        if (fails_once && t->told_handle == 0)
-            t->told_handle = handle;
-        if (!fails_once || t->told_handle == handle)
+        if (t->ino == ino && has_file_error(t) &&
+            (!is_writer_gone(t) || HANDLE_NUMBER(handle) <= t->last_handle))
             return t->error;
     }
     return 0;
 }
 
-bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
-                         uint64_t slot, bool is_fenced)
+/* An entry of the current outage must stay, because it stops the later changes of its file. */
+static void forget_oldest_refusal(struct streams *s, uint64_t open_slot)
+{
+    struct stream *oldest = nullptr;
+    FOR_EACH_STREAM(s, t)
+    {
+        if (is_writer_gone(t) && t->is_closed && t->refused_slot <= open_slot &&
+            (!oldest || t->refused_slot < oldest->refused_slot))
+            oldest = t;
+    }
+    if (oldest)
+        oldest->is_acknowledged = true;
+}
+
+static struct stream *find_or_add_late(struct streams *s, const struct stream_late_refusal *refusal)
+{
+    struct stream *t = find_late(s, refusal->ino);
+    t = t ? t : add(s, LATE_HANDLE, refusal->ino, false);
+    if (t)
+        return t;
+    forget_oldest_refusal(s, refusal->open_slot);
+    return add(s, LATE_HANDLE, refusal->ino, false);
+}
+
+bool streams_refuse_late(struct streams *s, const struct stream_late_refusal *refusal)
 {
     LOCK_UNTIL_RETURN(s);
-    struct stream *t = find_late(s, ino);
-    t = t ? t : add(s, LATE_HANDLE, ino, false);
+    struct stream *t = find_or_add_late(s, refusal);
     if (!t)
         return false;
-    bool has_other_cause = !is_fenced || (has_file_error(t) && t->fence == STREAM_FENCE_NONE);
-    t->fence = has_other_cause ? STREAM_FENCE_NONE : STREAM_FENCE_LASTS;
-    t->lacks_write &= has_file_error(t);
-    t->told_handle = 0;
-    t->last_handle = last_handle;
-    t->is_closed = last_handle == 0;
-    t->refused_slot = slot;
-    t->error = error;
+    enum stream_writer earlier = has_file_error(t) ? t->writer : STREAM_WRITER_GONE;
+    bool has_other_service = earlier == STREAM_WRITER_FENCED && t->service != refusal->service;
+    t->service = has_other_service ? SERVICE_ANY : refusal->service;
+    t->writer = (uint8_t)MIN(earlier, refusal->writer);
+    t->lacks_write = refusal->is_write || (t->lacks_write && has_file_error(t));
+    t->last_handle = refusal->open.last_handle;
+    t->is_closed = !refusal->open.has_writable;
+    t->refused_slot = refusal->slot;
+    t->error = refusal->error;
     t->is_acknowledged = false;
     update_flags(s);
     return true;
 }
 
-void streams_on_unfenced(struct streams *s, uint64_t slot)
-{
-    if (!s->has_errors)
-        return;
-    LOCK_UNTIL_RETURN(s);
-    FOR_EACH_STREAM(s, t)
-    {
-        if (t->handle == LATE_HANDLE && t->fence == STREAM_FENCE_LASTS && t->refused_slot <= slot)
-            t->fence = STREAM_FENCE_ENDED;
-    }
-}
-
-void streams_on_late_write_refused(struct streams *s, uint64_t ino)
+void streams_on_unfenced(struct streams *s, uint64_t ino, uint64_t slot)
 {
     LOCK_UNTIL_RETURN(s);
     struct stream *t = find_late(s, ino);
-    if (t)
-        t->lacks_write = true;
+    if (t && t->writer == STREAM_WRITER_FENCED && t->refused_slot <= slot)
+        t->writer = STREAM_WRITER_GONE;
+}
+
+void streams_on_mount_ended(struct streams *s)
+{
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        t->is_closed = true;
+        if (t->handle != LATE_HANDLE)
+            continue;
+        t->writer = STREAM_WRITER_GONE;
+        t->last_handle = 0; /* the next mount takes its numbers from the clock */
+    }
+    update_flags(s);
 }
 
 int streams_late_write_error(struct streams *s, uint64_t ino)
@@ -418,7 +446,7 @@ void streams_on_release(struct streams *s, uint64_t handle)
     LOCK_UNTIL_RETURN(s);
     FOR_EACH_STREAM(s, t)
     {
-        t->is_closed |= handle == 0 || t->handle == handle;
+        t->is_closed |= t->handle == handle;
     }
     update_flags(s);
 }
@@ -447,7 +475,11 @@ uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STR
     FOR_EACH_STREAM(s, t)
     {
         if (has_file_error(t))
-            list[count++] = (struct stream_refusal){t->ino, t->error, t->handle == LATE_HANDLE};
+            list[count++] = (struct stream_refusal){.ino = t->ino,
+                                                    .error = t->error,
+                                                    .is_late = t->handle == LATE_HANDLE,
+                                                    .is_fenced = t->writer == STREAM_WRITER_FENCED,
+                                                    .service = (uint16_t)t->service};
     }
     return count;
 }

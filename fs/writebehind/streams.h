@@ -22,11 +22,12 @@ enum {
     STREAM_BUFFER_SIZE = WRITE_SIZE_MAX,
 };
 
-/* The fence that has caused all refusals of a file's late changes. */
-enum stream_fence {
-    STREAM_FENCE_NONE, /* a refusal had another cause */
-    STREAM_FENCE_LASTS,
-    STREAM_FENCE_ENDED,
+/* What has become of the writers of a file's refused changes. Each value implies less danger than
+ * the previous one. */
+enum stream_writer {
+    STREAM_WRITER_UNAWARE, /* only the error tells it of the refusal */
+    STREAM_WRITER_FENCED,
+    STREAM_WRITER_GONE, /* its fence or its mount has ended */
 };
 
 struct stream {
@@ -37,7 +38,7 @@ struct stream {
      * numbers requests evenly; `call` is odd while the data is being added. */
     union {
         _Atomic uint64_t call;
-        uint64_t told_handle; /* in the entry of a late change: see streams_fsync_error() */
+        uint64_t service; /* in the entry of a late change: the fenced writer, or SERVICE_ANY */
     };
     union {
         uint64_t previous_end;
@@ -48,7 +49,7 @@ struct stream {
     bool is_core, is_closed;
     bool is_acknowledged; /* the error applies only to this descriptor, and no longer to its file */
     bool lacks_write;     /* in the entry of a late change: not only attributes were refused */
-    uint8_t fence;        /* in the entry of a late change: an enum stream_fence */
+    uint8_t writer;       /* in the entry of a late change: an enum stream_writer */
 };
 
 struct stream_buffer {
@@ -114,25 +115,35 @@ int streams_handle_error(struct streams *s, uint64_t handle);
 /* The same, but also for a late change of @ino. @ino is 0 unless @handle is open for writing. */
 int streams_descriptor_error(struct streams *s, uint64_t ino, uint64_t handle);
 int streams_file_error(struct streams *s, uint64_t ino);
-/* The same for an fsync through @handle. If a fence has refused a late change, and has ended since,
- * only the first descriptor that asks fails, as after a failed writeback on Linux. The writer has
- * then given up its locks, and the next instance of its service must be able to run. */
+/* The same for an fsync through @handle. Once the writer of a late change is gone, the descriptors
+ * that were opened after the refusal succeed, so that a database can recover as after a crash. */
 int streams_fsync_error(struct streams *s, uint64_t ino, uint64_t handle);
-/* A late change of @ino was refused in @slot. The descriptors of the file up to the handle number
- * @last_handle fail from now on. @is_fenced: the cause is a fence of its service or host. Returns
- * false if the table is full. */
-bool streams_refuse_late(struct streams *s, uint64_t ino, uint64_t last_handle, int error,
-                         uint64_t slot, bool is_fenced);
-/* Neither this host nor any of its services is fenced in @slot. After a crash, that slot can
- * precede the refusals. */
-void streams_on_unfenced(struct streams *s, uint64_t slot);
-/* That change was a write. */
-void streams_on_late_write_refused(struct streams *s, uint64_t ino);
+
+struct stream_descriptors {
+    uint64_t last_handle; /* the number of the newest one that a file can have */
+    bool has_writable;
+};
+
+struct stream_late_refusal {
+    uint64_t ino, slot;
+    int error;
+    bool is_write;
+    enum stream_writer writer;
+    uint16_t service;
+    struct stream_descriptors open; /* they fail from now on */
+    uint64_t open_slot;             /* the refusals up to this slot belong to earlier outages */
+};
+/* Records the refusal of a late change. A full table forgets the oldest refusal of an earlier
+ * outage whose writer is gone. Returns false if there is none. */
+bool streams_refuse_late(struct streams *s, const struct stream_late_refusal *refusal);
+/* The writer of @ino is not fenced in @slot. After a crash, that slot can precede the refusal. */
+void streams_on_unfenced(struct streams *s, uint64_t ino, uint64_t slot);
+/* All descriptors are closed, and all writers are gone. */
+void streams_on_mount_ended(struct streams *s);
 /* Returns the error of @ino if a late write was refused, and otherwise 0. */
 int streams_late_write_error(struct streams *s, uint64_t ino);
 /* No descriptor of @ino is open for writing any more. */
 void streams_on_file_closed(struct streams *s, uint64_t ino);
-/* @handle is closed; 0: all are. */
 void streams_on_release(struct streams *s, uint64_t handle);
 /* Ends the errors of the file @ino, or of all files if it is 0, that precede @slot. Returns their
  * number. Their open descriptors continue to fail. */
@@ -141,7 +152,9 @@ uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot);
 struct stream_refusal {
     uint64_t ino;
     int error;
-    bool is_late; /* a late change was refused, and not a buffer */
+    bool is_late;   /* a late change was refused, and not a buffer */
+    bool is_fenced; /* its writer, `service`, was fenced when that was last checked */
+    uint16_t service;
 };
 /* Lists the files with an error, and returns their number. */
 uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STREAM_ENTRIES_MAX]);

@@ -336,7 +336,8 @@ int write_buffer_abandon(struct write_buffer *b)
     if (b->extent.abandoned == b->extent.returned)
         return 0;
     b->extent.abandoned = b->extent.returned;
-    return finish(b, store_begin(b->s), &b->extent);
+    int rc = finish(b, store_begin(b->s), &b->extent);
+    return rc == 0 && b->is_saved ? write_buffer_save(b) : rc;
 }
 
 uint64_t write_buffer_last_returned(const struct write_buffer *b)

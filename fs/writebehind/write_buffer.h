@@ -41,7 +41,7 @@ struct write_buffer_extent {
     uint64_t former_node;
     uint64_t is_stopped; /* confirmed changes were lost since the filesystem was last mounted */
     uint64_t returned;   /* the calls of the changes up to this one may have returned early */
-    uint64_t abandoned;  /* those up to this one were made through a mount that has ended */
+    uint64_t abandoned;  /* those up to this one must not be written late */
     uint64_t open_slot;  /* the generation was still open in this slot */
     /* The store had applied this slot when a change that had returned early last left the buffer.
      */
@@ -55,7 +55,7 @@ bool write_buffer_is_empty(const struct write_buffer *b);
 int write_buffer_confirm(struct write_buffer *b, uint64_t number);
 /* To be called before the call of change @number returns early. */
 int write_buffer_return(struct write_buffer *b, uint64_t number);
-/* The mount has ended with the previous daemon. */
+/* The changes that have returned must not be written late, also after a reboot. */
 int write_buffer_abandon(struct write_buffer *b);
 /* Any thread. Stands for the changes that have returned early up to now. */
 uint64_t write_buffer_last_returned(const struct write_buffer *b);

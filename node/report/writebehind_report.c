@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/text/advice.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
@@ -121,6 +122,10 @@ void writebehind_report_pack(struct buffer *b, const struct sources *s)
     /* Rounded up, because other hosts rely on it (node/writebehind/buffer_inquiry.h). */
     pack_key_u64(b, "buffered_oldest_ms",
                  v.oldest_buffer_ns ? (clock_now_ns() - v.oldest_buffer_ns) / NS_PER_MS + 1 : 0);
+    if (v.last_returned.generation && h->membership.level >= LEVEL_SETTLING) {
+        pack_key_u64(b, "early_last_term", v.last_returned.generation);
+        pack_key_u64(b, "early_last_number", v.last_returned.number);
+    }
     pack_refusals(b, s->host);
     pack_losses(b, s);
     pack_end_map(b, map);

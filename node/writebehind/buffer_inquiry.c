@@ -66,9 +66,16 @@ static bool has_own_buffers(const struct host *h, uint64_t since_ns)
     return own.oldest_buffer_ns != 0 && own.oldest_buffer_ns < since_ns;
 }
 
-bool buffer_inquiry_must_wait(struct buffer_inquiry *q, uint64_t node, uint64_t since_ns)
+static bool has_applied(const struct host_term *t, struct barrier_position change)
+{
+    return t->number == change.generation && t->ahead >= change.number;
+}
+
+bool buffer_inquiry_must_wait(struct buffer_inquiry *q, const struct host_term *t,
+                              uint64_t since_ns)
 {
     const struct host *h = q->host;
+    uint64_t node = t->node;
     uint32_t seat = roster_seat_of(h, node);
     uint64_t now_ns = clock_now_ns();
     if (seat == MEMBERS_MAX || now_ns >= since_ns + WAIT_NS)
@@ -81,6 +88,8 @@ bool buffer_inquiry_must_wait(struct buffer_inquiry *q, uint64_t node, uint64_t 
     transport_view(h->transport, seat, &peer);
     if (m->node != node)
         *m = (struct inquired_member){.node = node};
+    if (has_applied(t, m->last_returned))
+        m->confirmed_ns = MAX(m->confirmed_ns, m->reported_ns);
     if (m->confirmed_ns >= since_ns || !responds(h, seat, &peer, now_ns) ||
         is_stalled(m, h->peers[seat].status.applied, since_ns, now_ns))
         return false;
@@ -94,17 +103,25 @@ bool buffer_inquiry_must_wait(struct buffer_inquiry *q, uint64_t node, uint64_t 
     return true;
 }
 
-static uint64_t read_age_ms(const void *bytes, uint32_t size)
+struct unconfirmed {
+    uint64_t age_ms;
+    struct barrier_position last;
+};
+
+static struct unconfirmed read_unconfirmed(const void *bytes, uint32_t size)
 {
-    uint64_t age_ms = 0;
+    struct unconfirmed u = {};
     msgpack_unpacked report;
     msgpack_unpacked_init(&report);
     if (msgpack_check(bytes, size, size) == 0 &&
-        msgpack_unpack_next(&report, bytes, size, NULL) == MSGPACK_UNPACK_SUCCESS)
-        age_ms = admin_get_u64(admin_get(admin_get(&report.data, "status"), "ahead"),
-                               "buffered_oldest_ms", 0);
+        msgpack_unpack_next(&report, bytes, size, NULL) == MSGPACK_UNPACK_SUCCESS) {
+        const msgpack_object *ahead = admin_get(admin_get(&report.data, "status"), "ahead");
+        u.age_ms = admin_get_u64(ahead, "buffered_oldest_ms", 0);
+        u.last.generation = admin_get_u64(ahead, "early_last_term", 0);
+        u.last.number = admin_get_u64(ahead, "early_last_number", 0);
+    }
     msgpack_unpacked_destroy(&report);
-    return age_ms;
+    return u;
 }
 
 void buffer_inquiry_on_report(void *inquiry, uint32_t seat, const struct peer_message *m)
@@ -114,10 +131,12 @@ void buffer_inquiry_on_report(void *inquiry, uint32_t seat, const struct peer_me
     if (asked_ns == 0 || m->report.number != asked_ns)
         return;
     const uint64_t longest_ms_ns = NS_PER_MS / 100 * (100 + CLOCK_RATE_ERROR_PERCENT);
-    uint64_t age_ms = read_age_ms(m->report.bytes, m->report.size);
-    uint64_t age_ns = MIN(age_ms, asked_ns / longest_ms_ns) * longest_ms_ns;
+    const struct unconfirmed u = read_unconfirmed(m->report.bytes, m->report.size);
+    uint64_t age_ns = MIN(u.age_ms, asked_ns / longest_ms_ns) * longest_ms_ns;
     /* The report was made after the request, so the oldest buffer is no older than this. */
     member->confirmed_ns = MAX(member->confirmed_ns, asked_ns - age_ns);
+    member->last_returned = u.last;
+    member->reported_ns = asked_ns;
     /* The reports compete with the buffers for the link. */
     member->next_ns = now_ns + MIN(age_ns / 2, NS_PER_S);
     member->asked_ns = 0;

@@ -74,7 +74,7 @@ static bool awaits_buffers(struct recalls *r, const struct host_term *t)
     if (clients_wait_for(&h->clients, t->number) > 0 &&
         writebehind_has_late_buffers(h->writebehind))
         return false;
-    return buffer_inquiry_must_wait(&r->inquiry, t->node, recall_due_ns(&r->recall, t->number));
+    return buffer_inquiry_must_wait(&r->inquiry, t, recall_due_ns(&r->recall, t->number));
 }
 
 static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)

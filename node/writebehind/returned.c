@@ -77,7 +77,7 @@ bool returned_are_confirmed(struct returned *r, uint64_t since_ns)
         return false;
     for (const struct host_term *t = terms.terms; t < terms.terms + terms.count; t++)
         if (!t->is_over || !t->is_yielded)
-            must_wait |= buffer_inquiry_must_wait(&r->recalls->inquiry, t->node, since_ns);
+            must_wait |= buffer_inquiry_must_wait(&r->recalls->inquiry, t, since_ns);
     return !must_wait;
 }
 

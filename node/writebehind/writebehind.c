@@ -103,7 +103,7 @@ void writebehind_on_resent(struct writebehind *w, bool is_mount_gone)
     pthread_mutex_lock(&w->lock);
     int rc = write_buffer_forget_outcomes(w->buffer, is_mount_gone);
     if (is_mount_gone)
-        (void)write_buffer_abandon(w->buffer);
+        writebehind_on_mount_lost(w);
     pthread_mutex_unlock(&w->lock);
     if (rc < 0)
         log_event(LOG_WARN, "event=answers_kept error=%d", rc);
@@ -209,9 +209,9 @@ void writebehind_on_mount(struct writebehind *w)
     pthread_mutex_lock(&w->lock);
     if (atomic_load(&w->is_stopped) && write_buffer_set_stopped(w->buffer, false) == 0)
         atomic_store(&w->is_stopped, false);
+    writebehind_on_mount_ended(w);
     pthread_mutex_unlock(&w->lock);
     w->is_stop_announced = false;
-    streams_on_release(w->streams.table, 0);
 }
 
 static void ask_to_end(struct writebehind *w)

@@ -34,9 +34,9 @@ struct writebehind_edges {
     void (*record_loss)(void *context, uint64_t generation, uint64_t changes);
     /* writebehind_is_stopped() has become true. Loop thread, without the lock. */
     void (*on_stopped)(void *context);
-    /* Optional; any thread, without the lock. A late change of @ino was refused. Returns the last
-     * handle number that a descriptor for writing it can have, or 0 if none is open. */
-    uint64_t (*on_refused)(void *context, uint64_t ino);
+    /* Optional; any thread, without the lock. A late change of @ino was refused. Returns the
+     * descriptors that the file has. */
+    struct stream_descriptors (*on_refused)(void *context, uint64_t ino);
     /* Likewise. This host has locks on @ino that make it the main file of an open database. */
     bool (*is_database)(void *context, uint64_t ino);
     /* On a light member: fetches the span in r->fetch, and then calls writebehind_on_fetched().
@@ -142,6 +142,8 @@ struct writebehind_view {
     uint32_t returned;       /* unconfirmed changes that have returned early */
     /* When the oldest of those buffers was opened, or of those changes made; 0: there is none. */
     uint64_t oldest_buffer_ns;
+    /* Once this change is applied, so are all of those. Zeros: there is no such change. */
+    struct barrier_position last_returned;
     /* Since the daemon started. */
     uint64_t changes_total, bytes_total, yields_total, buffered_total, early_total, late_total;
 };

@@ -55,8 +55,11 @@ void writebehind_view_early(const struct writebehind *w, struct writebehind_view
     view->returned = claimer_count_returned(&w->claimer);
     if (view->returned == 0)
         return;
+    const struct claimer_queue *q = &w->claimer.queue;
+    if (view->oldest_buffer_ns == 0)
+        view->last_returned = (struct barrier_position){q->generation, q->returned};
     /* An inherited change has no time, and counts as older than any request. */
-    uint64_t made_ns = MAX(w->made_ns[(w->claimer.queue.confirmed + 1) % CLAIMER_QUEUE_MAX], 1);
+    uint64_t made_ns = MAX(w->made_ns[(q->confirmed + 1) % CLAIMER_QUEUE_MAX], 1);
     if (view->oldest_buffer_ns == 0 || made_ns < view->oldest_buffer_ns)
         view->oldest_buffer_ns = made_ns;
 }

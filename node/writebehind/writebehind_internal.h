@@ -37,6 +37,7 @@ struct writebehind_early {
     /* A no-op in `barrier_slot` waits until the changes up to `barrier` are confirmed. */
     struct barrier_position barrier;
     uint64_t barrier_slot;
+    struct barrier_position unmounted; /* the changes up to it were made through an ended mount */
     uint64_t logged_generation, logged_ino; /* of the last refusal; refusals never overlap */
     bool is_batching;       /* the change that is being submitted can wait for later ones */
     bool is_late_in_flight; /* a late change, or a step of its refusal */
@@ -139,8 +140,12 @@ void writebehind_view_early(const struct writebehind *w, struct writebehind_view
 
 /* Without the lock. Submits the next late change, unless one is in flight. */
 void writebehind_write_late(struct writebehind *w);
-/* Without the lock. Tells the table of errors when this host has no fence any more. */
+/* Without the lock. Tells the table of errors of the fences that have ended. */
 void writebehind_check_fences(struct writebehind *w);
+/* No program that has made a change of the queue, or a refused one, has a mount any more. */
+void writebehind_on_mount_ended(struct writebehind *w);
+/* The same for the previous daemon's mount, whose locks end with the next session. */
+void writebehind_on_mount_lost(struct writebehind *w);
 
 /* ---- writebehind_walk.c ---- */
 

@@ -13,13 +13,17 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "base/level.h"
 #include "base/log.h"
+#include "fs/store/read/lock_query.h"
 
 struct late_change {
     struct writebehind *writebehind;
     uint64_t generation, number, ino;
+    uint64_t open_slot;
     uint16_t service;
     bool is_write;
+    bool is_unmounted; /* it was made through a mount that has ended */
 };
 
 struct late_command {
@@ -88,7 +92,7 @@ static void on_locks_broken(struct request *r, int error, const struct fs_outcom
         skip(change);
 }
 
-static bool is_fenced(const struct writebehind *w, uint16_t service)
+static bool is_service_fenced(const struct writebehind *w, uint16_t service)
 {
     struct membership m;
     store_membership(w->edges.store, &m);
@@ -96,10 +100,36 @@ static bool is_fenced(const struct writebehind *w, uint16_t service)
     return seat < MEMBERS_MAX && fences_refuse(&m.members[seat].fences, service);
 }
 
+/* A lock with the scope `file` fences only its file. */
+static bool is_fenced(const struct writebehind *w, uint16_t service, uint64_t ino)
+{
+    struct store_reader *reader;
+    if (is_service_fenced(w, service) || store_look(w->edges.store, &reader) < 0)
+        return true;
+    int rc = store_lock_refuses(reader, ino, w->node, service);
+    store_look_end(reader);
+    return rc != 0;
+}
+
 void writebehind_check_fences(struct writebehind *w)
 {
-    if (streams_have_errors(w->streams.table) && !is_fenced(w, SERVICE_ANY))
-        streams_on_unfenced(w->streams.table, store_applied(w->edges.store));
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    struct streams *table = w->streams.table;
+    uint32_t count = streams_have_errors(table) ? streams_list_refusals(table, list) : 0;
+    for (const struct stream_refusal *r = list; r < list + count; r++)
+        if (r->is_fenced && !is_fenced(w, r->service, r->ino))
+            streams_on_unfenced(table, r->ino, store_applied(w->edges.store));
+}
+
+/* EROFS comes from an exclusive quota, which itself fails every fsync while it excludes this host.
+ */
+static enum stream_writer find_writer(struct late_change change, int error)
+{
+    if (change.is_unmounted || error == EROFS)
+        return STREAM_WRITER_GONE;
+    return error == EIO && is_fenced(change.writebehind, change.service, change.ino)
+               ? STREAM_WRITER_FENCED
+               : STREAM_WRITER_UNAWARE;
 }
 
 /* A refusal that cannot be recorded must not be silent, so it stops the mount. */
@@ -133,13 +163,17 @@ static bool record_refusal(struct late_change change, int error, uint64_t slot)
                   "event=write_refused ino=%" PRIu64 " error=\"%s\" what_to_do=\"the file lacks "
                   "this host's last changes from before an outage; check it, or write it again\"",
                   change.ino, strerror(error));
-    uint64_t last_handle = edges->on_refused ? edges->on_refused(edges->context, change.ino) : 0;
-    if (!streams_refuse_late(w->streams.table, change.ino, last_handle, error,
-                             slot ? slot : store_applied(edges->store),
-                             error == EIO && is_fenced(w, change.service)))
+    struct stream_late_refusal refusal = {.ino = change.ino,
+                                          .slot = slot ? slot : store_applied(edges->store),
+                                          .error = error,
+                                          .is_write = change.is_write,
+                                          .writer = find_writer(change, error),
+                                          .service = change.service,
+                                          .open_slot = change.open_slot};
+    if (edges->on_refused)
+        refusal.open = edges->on_refused(edges->context, change.ino);
+    if (!streams_refuse_late(w->streams.table, &refusal))
         return false;
-    if (change.is_write)
-        streams_on_late_write_refused(w->streams.table, change.ino);
     writebehind_acknowledge_deleted(w, change.ino);
     return true;
 }
@@ -170,7 +204,8 @@ static void on_written(struct request *r, int error, const struct fs_outcome *ou
     if (error)
         return;
     if (outcome->error && outcome->error != EALREADY) {
-        refuse(change, outcome->error, slot);
+        bool has_lost_locks = change.is_unmounted && outcome->error == EIO;
+        refuse(change, has_lost_locks ? ENOTCONN : outcome->error, slot);
         return;
     }
     pthread_mutex_lock(&w->lock);
@@ -181,8 +216,7 @@ static void on_written(struct request *r, int error, const struct fs_outcome *ou
 
 /* Sets @change to the first change of the queue. Returns its request, or NULL with *@error.
  *
- * The session of an ended mount has lost the locks that may have guarded its changes, without a
- * fence. And no change of a file follows a refused write, which could leave a hole. */
+ * No change of a file follows a refused write, which could leave a hole. */
 static struct request *prepare(struct writebehind *w, struct late_change *change, int *error)
 {
     const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
@@ -191,7 +225,17 @@ static struct request *prepare(struct writebehind *w, struct late_change *change
     uint64_t time_ns;
     int rc = writebehind_read_change(w, q->first, &time_ns, &c);
     ASSERT(rc == 0 && c.has_service && fs_command_can_be_late(&c));
-    *change = (struct late_change){w, q->generation, q->first, c.ino, c.service, c.op == FS_WRITE};
+    const struct barrier_position unmounted = w->early.unmounted;
+    *change = (struct late_change){
+        .writebehind = w,
+        .generation = q->generation,
+        .number = q->first,
+        .ino = c.ino,
+        .open_slot = extent.open_slot,
+        .service = c.service,
+        .is_write = c.op == FS_WRITE,
+        .is_unmounted = q->first <= extent.abandoned ||
+                        (q->generation == unmounted.generation && q->first <= unmounted.number)};
     *error =
         q->first <= extent.abandoned ? ENOTCONN : streams_late_write_error(w->streams.table, c.ino);
     c.late = (struct fs_late){q->generation, q->first, extent.open_slot};
@@ -221,4 +265,45 @@ bool writebehind_has_late_changes(struct writebehind *w)
 {
     LOCK_UNTIL_RETURN(w);
     return claimer_has_late(&w->claimer);
+}
+
+/* ---- ended mounts ---- */
+
+void writebehind_on_mount_ended(struct writebehind *w)
+{
+    const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
+    w->early.unmounted = (struct barrier_position){extent.generation, extent.returned};
+    streams_on_mount_ended(w->streams.table);
+}
+
+static bool has_queued_lock(struct writebehind *w, const struct write_buffer_extent *extent)
+{
+    struct fs_command c;
+    uint64_t time_ns;
+    for (uint64_t number = extent->first; number <= extent->last; number++)
+        if (writebehind_read_change(w, number, &time_ns, &c) < 0 || c.op == FS_LOCK)
+            return true;
+    return false;
+}
+
+/* After a crash, the store can lack the slot of a lock. */
+static bool may_hold_lock(struct writebehind *w, const struct write_buffer_extent *extent)
+{
+    struct store_reader *reader;
+    if (has_queued_lock(w, extent) || store_look(w->edges.store, &reader) < 0)
+        return true;
+    bool may_hold = store_read_slot(reader) < extent->slot || store_has_locks(reader, w->node) != 0;
+    store_look_end(reader);
+    return may_hold;
+}
+
+/* A change must not outlast a lock that may have guarded it. From LEVEL_LOST_LOCKS on, the next
+ * session fences the services that had locks, so the cluster refuses just their changes. */
+void writebehind_on_mount_lost(struct writebehind *w)
+{
+    const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
+    writebehind_on_mount_ended(w);
+    if (extent.returned >= extent.first && store_level(w->edges.store) < LEVEL_LOST_LOCKS &&
+        may_hold_lock(w, &extent))
+        (void)write_buffer_abandon(w->buffer);
 }

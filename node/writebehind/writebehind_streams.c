@@ -19,7 +19,9 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/dirent.h"
 #include "fs/store/locks.h"
+#include "fs/store/reader.h"
 #include "fs/writebehind/dependencies.h"
 
 /* The window limits the unconfirmed bytes to about those that the links carry in QUICK_NS, because
@@ -344,15 +346,27 @@ static enum stream_verdict collect(struct writebehind *w, struct request *r)
 
 /* ---- other requests ---- */
 
+/* Returns 0 if the name does not exist. A queued change may have given it to another file. */
+static uint64_t find_inode(struct writebehind *w, const struct dirent_name *name)
+{
+    struct store *on;
+    struct store_reader *reader;
+    struct dirent entry;
+    int rc = -ENOENT;
+    if (!write_buffer_is_empty(w->buffer) && write_buffer_begin(w->buffer, &on) == 0) {
+        rc = dirent_get(on, on->txn, name, &entry);
+        write_buffer_abort(w->buffer);
+    } else if (store_look(w->edges.store, &reader) == 0) {
+        rc = dirent_get(reader->s, reader->txn, name, &entry);
+        store_look_end(reader);
+    }
+    return rc == 0 ? entry.ino : 0;
+}
+
 static int error_of_name(struct writebehind *w, uint64_t parent, const char *name, size_t size)
 {
-    struct store_reader *reader;
-    struct fs_attr attr;
-    if (store_look(w->edges.store, &reader) < 0)
-        return 0;
-    int rc = store_lookup(reader, parent, name, size, &attr);
-    store_look_end(reader);
-    return rc == 0 ? streams_file_error(w->streams.table, attr.ino) : 0;
+    uint64_t ino = find_inode(w, &(struct dirent_name){parent, name, size});
+    return ino ? streams_file_error(w->streams.table, ino) : 0;
 }
 
 /* A program that ignores the result of close() must not publish an incomplete file. */

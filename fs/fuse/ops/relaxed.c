@@ -51,13 +51,13 @@ void relaxed_note_name(struct frontend *f, const struct fs_command *command)
 /* ---- refused changes ---- */
 
 /* The kernel may have cached the refused data. */
-uint64_t frontend_on_refused(struct frontend *f, uint64_t ino)
+struct stream_descriptors frontend_on_refused(struct frontend *f, uint64_t ino)
 {
     settle_soon(f, ino);
     uint64_t last_handle = atomic_load(f->handles);
     bool may_be_open =
         open_files_have(f->open_files, ino, USE_WRITE) || open_files_are_incomplete(f->open_files);
-    return may_be_open ? last_handle : 0;
+    return (struct stream_descriptors){.last_handle = last_handle, .has_writable = may_be_open};
 }
 
 struct main_locks {

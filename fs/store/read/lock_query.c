@@ -100,6 +100,36 @@ int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t ser
     return rc;
 }
 
+int store_lock_refuses(struct store_reader *r, uint64_t ino, uint64_t node, uint16_t service)
+{
+    struct lock_table *table;
+    int rc = read_locks(r, ino, &table);
+    if (rc == 0)
+        rc = lock_table_refuses(table, node, service, false);
+    free(table);
+    return rc;
+}
+
+static int find_holder(void *node, uint64_t ino, const struct lock_table *table)
+{
+    (void)ino;
+    for (const struct lock *l = table->held; l < table->held + table->held_count; l++)
+        if (l->node == *(const uint64_t *)node && !lock_is_spent(l))
+            return 1;
+    return 0;
+}
+
+int store_has_locks(struct store_reader *r, uint64_t node)
+{
+    ASSERT(r->is_open);
+    struct lock_table *table = malloc(sizeof *table);
+    if (!table)
+        return -ENOMEM;
+    int rc = locks_walk(r->s, r->txn, table, find_holder, &node);
+    free(table);
+    return rc;
+}
+
 struct bar_listing {
     uint64_t node;
     void (*each)(void *context, uint64_t ino);

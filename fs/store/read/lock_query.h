@@ -19,6 +19,10 @@ struct lock_yield store_lock_yield(struct store_reader *r, uint64_t ino, const s
 int store_lock_slot(struct store_reader *r, uint64_t ino, uint64_t *slot);
 /* Returns 1 if lock_table_has_successor() is true for any file, 0, or -errno. */
 int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t service);
+/* Returns 1 if a revoked lock on @ino refuses a write by @service of @node, 0, or -errno. */
+int store_lock_refuses(struct store_reader *r, uint64_t ino, uint64_t node, uint16_t service);
+/* Returns 1 if @node holds a lock, or has not released a lost one, 0, or -errno. */
+int store_has_locks(struct store_reader *r, uint64_t node);
 /* All locks that are held or waited for, file by file, except for spent records. 0 or -errno. */
 int store_locks(struct store_reader *r,
                 void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),

@@ -274,7 +274,7 @@ bool sim_early_on_reply(struct sim_call *call, const struct fs_outcome *outcome)
 void sim_early_check_read(const struct sim_call *call, const struct sim_contents *found);
 /* Marks the early changes that the loss of @generation includes, and returns their number. */
 uint64_t sim_early_on_loss(uint64_t generation);
-uint64_t sim_early_on_refused(void *context, uint64_t ino);
+struct stream_descriptors sim_early_on_refused(void *context, uint64_t ino);
 bool sim_early_is_database(void *context, uint64_t ino);
 
 #endif

@@ -78,12 +78,12 @@ void sim_early_prepare(struct sim_call *c)
 
 /* ---- refusals ---- */
 
-uint64_t sim_early_on_refused(void *context, uint64_t ino)
+struct stream_descriptors sim_early_on_refused(void *context, uint64_t ino)
 {
     (void)context;
     if (!sim_dies())
         sim.file_events[dir_of(ino)].refused = ++sim.events;
-    return handle_of(dir_of(ino));
+    return (struct stream_descriptors){.last_handle = handle_of(dir_of(ino)), .has_writable = true};
 }
 
 bool sim_early_is_database(void *context, uint64_t ino)

@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
+#include "consensus/state/fences.h"
 #include "fs/writebehind/streams.h"
 
 enum { INO = 7, HANDLE = 100 };
@@ -141,7 +142,7 @@ Test(streams, no_error_is_forgotten_to_make_room)
     struct stream_refusal list[STREAM_ENTRIES_MAX];
     for (; request.stream.handle < HANDLE + STREAM_ENTRIES_MAX; request.stream.handle++)
         streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
-    streams_on_release(streams, 0);
+    streams_on_mount_ended(streams);
     cr_expect_null(open_with(write_at(0, "a")));
     cr_expect_eq(streams_list_refusals(streams, list), STREAM_ENTRIES_MAX);
 }
@@ -155,9 +156,39 @@ Test(streams, a_failed_core_dump_fails_only_its_descriptor)
     cr_expect_eq(streams_list_refusals(streams, (struct stream_refusal[STREAM_ENTRIES_MAX]){0}), 0);
 }
 
+enum { SERVICE = 7 };
+
+/* The descriptors up to HANDLE are older than the refusal, and the outage began after slot 40. */
+static struct stream_late_refusal refusal_of(uint64_t ino, enum stream_writer writer, uint64_t slot)
+{
+    return (struct stream_late_refusal){.ino = ino,
+                                        .slot = slot,
+                                        .error = EIO,
+                                        .writer = writer,
+                                        .service = SERVICE,
+                                        .open.last_handle = HANDLE,
+                                        .open_slot = 40};
+}
+
+static bool refuse(uint64_t ino, enum stream_writer writer, uint64_t slot)
+{
+    const struct stream_late_refusal refusal = refusal_of(ino, writer, slot);
+    return streams_refuse_late(streams, &refusal);
+}
+
+static struct stream_refusal only_refusal(void)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    cr_assert_eq(streams_list_refusals(streams, list), 1);
+    return list[0];
+}
+
 Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_writing)
 {
-    cr_assert(streams_refuse_late(streams, INO, HANDLE, ESTALE, 50, false));
+    struct stream_late_refusal refusal = refusal_of(INO, STREAM_WRITER_UNAWARE, 50);
+    refusal.error = ESTALE;
+    refusal.open.has_writable = true;
+    cr_assert(streams_refuse_late(streams, &refusal));
     restart();
     cr_expect_eq(streams_file_error(streams, INO), ESTALE);
     cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
@@ -172,33 +203,76 @@ Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_wri
 Test(streams, the_refused_late_changes_of_a_file_share_one_entry)
 {
     for (uint64_t ino = INO; ino < INO + STREAM_ENTRIES_MAX; ino++)
-        cr_assert(streams_refuse_late(streams, ino, 0, ESTALE, 50, false));
-    cr_expect(streams_refuse_late(streams, INO, 0, EIO, 51, false));
-    cr_expect_not(streams_refuse_late(streams, INO + STREAM_ENTRIES_MAX, 0, EIO, 51, false));
+        cr_assert(refuse(ino, STREAM_WRITER_UNAWARE, 30));
+    cr_expect(refuse(INO, STREAM_WRITER_UNAWARE, 51));
+    cr_expect_not(refuse(INO + STREAM_ENTRIES_MAX, STREAM_WRITER_UNAWARE, 51));
 }
 
-Test(streams, a_refusal_by_a_fence_fails_every_sync_until_the_fence_ends_and_then_one_more)
+Test(streams, a_full_table_forgets_the_oldest_refusals_of_earlier_outages_whose_writers_are_gone)
 {
-    cr_assert(streams_refuse_late(streams, INO, 0, EIO, 50, true));
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), EIO);
-    restart();
-    streams_on_unfenced(streams, 49);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 4), EIO);
+    struct stream_late_refusal still_open = refusal_of(INO, STREAM_WRITER_GONE, 10);
+    still_open.open.has_writable = true;
+    cr_assert(streams_refuse_late(streams, &still_open));
+    cr_assert(refuse(INO + 1, STREAM_WRITER_FENCED, 10));
+    cr_assert(refuse(INO + 2, STREAM_WRITER_GONE, 30));
+    cr_assert(refuse(INO + 3, STREAM_WRITER_GONE, 20));
+    uint64_t ino = INO + 4;
+    while (ino < INO + STREAM_ENTRIES_MAX)
+        cr_assert(refuse(ino++, STREAM_WRITER_GONE, 50));
+
+    cr_expect(refuse(ino++, STREAM_WRITER_GONE, 51));
+    cr_expect_eq(streams_file_error(streams, INO + 3), 0);
+    cr_expect_eq(streams_file_error(streams, INO + 2), EIO);
+    cr_expect(refuse(ino++, STREAM_WRITER_GONE, 52));
+    cr_expect_eq(streams_file_error(streams, INO + 2), 0);
+    cr_expect_not(refuse(ino, STREAM_WRITER_GONE, 53));
+}
+
+Test(streams, a_refusal_by_a_fence_fails_the_sync_of_a_later_descriptor_until_the_fence_ends)
+{
+    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 50));
     cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
-    streams_on_unfenced(streams, 60);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 2), EIO);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 3), 0);
+    restart();
+    streams_on_unfenced(streams, INO, 49);
+    streams_on_unfenced(streams, INO + 1, 60);
+    cr_expect(only_refusal().is_fenced);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
+    streams_on_unfenced(streams, INO, 60);
+    cr_expect_not(only_refusal().is_fenced);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), 0);
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), EIO, "it is older");
     cr_expect_eq(streams_file_error(streams, INO), EIO);
+}
+
+Test(streams, a_file_with_refusals_of_two_services_awaits_the_end_of_every_fence)
+{
+    struct stream_late_refusal other = refusal_of(INO, STREAM_WRITER_FENCED, 52);
+    other.service = SERVICE + 1;
+    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 50));
+    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 51));
+    cr_expect_eq(only_refusal().service, SERVICE);
+    cr_assert(streams_refuse_late(streams, &other));
+    cr_expect_eq(only_refusal().service, SERVICE_ANY);
 }
 
 Test(streams, a_fence_does_not_end_the_error_of_a_refusal_with_another_cause)
 {
-    for (uint64_t ino = INO; ino < INO + 2; ino++) {
-        cr_assert(streams_refuse_late(streams, ino, 0, EIO, 50, ino == INO));
-        cr_assert(streams_refuse_late(streams, ino, 0, EIO, 51, ino != INO));
-        streams_on_unfenced(streams, 60);
-        cr_expect_eq(streams_fsync_error(streams, ino, HANDLE), EIO);
-        cr_expect_eq(streams_fsync_error(streams, ino, HANDLE + 1), EIO);
+    const enum stream_writer writers[] = {STREAM_WRITER_FENCED, STREAM_WRITER_UNAWARE};
+    for (size_t i = 0; i < 2; i++) {
+        cr_assert(refuse(INO + i, writers[i], 50));
+        cr_assert(refuse(INO + i, writers[1 - i], 51));
+        streams_on_unfenced(streams, INO + i, 60);
+        cr_expect_eq(streams_fsync_error(streams, INO + i, HANDLE + 1), EIO);
     }
+}
+
+Test(streams, a_refusal_fails_no_sync_of_the_next_mount_and_is_still_reported)
+{
+    cr_assert(refuse(INO, STREAM_WRITER_UNAWARE, 50));
+    streams_on_mount_ended(streams);
+    restart();
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), 0);
+    cr_expect_eq(only_refusal().error, EIO);
+    cr_assert(refuse(INO, STREAM_WRITER_UNAWARE, 70));
+    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
 }
