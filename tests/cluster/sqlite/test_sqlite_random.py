@@ -171,12 +171,12 @@ def do(method, *arguments):
     return getattr(client, method)(*arguments)
 
 
-def take_turns(stops, path, guard, index, seed, locking):
+def take_turns(stops, path, guard, index, seed, locking, timeouts_ms):
     """Opens and closes the database again and again, while other hosts do the same."""
     chance = random.Random(seed)
     while ledger.stops[0] == stops:
         connect(path, guard, index, chance.random(), locking)
-        client.db.execute("PRAGMA busy_timeout = %d" % chance.choice((0, 200, 60000)))
+        client.db.execute("PRAGMA busy_timeout = %d" % chance.choice(timeouts_ms))
         for step in chance.choices(("transaction", "query", "checkpoint", "verify"), (10, 5, 1, 1), k=chance.randint(1, 4)):
             client.attempt(step)
         client.close()
@@ -384,9 +384,15 @@ def turns(r):
     r.processes = [r.service.process() for _ in hosts]
     for k in hosts:
         early_changes.acknowledge_refusals(r.c, k)
+    has_exclusive = False
     for index, (k, process) in enumerate(zip(hosts, r.processes)):
-        process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, r.random.random(),
-                      r.random.choice(LOCKINGS))
+        seed, locking = r.random.random(), r.random.choice(LOCKINGS)
+        # An exclusive connection keeps its shared lock while it waits, so two patient ones block each other, also on ext4.
+        timeouts_ms = (0, 200) if locking == "exclusive" and has_exclusive else (0, 200, 60000)
+        has_exclusive |= locking == "exclusive"
+        print("n%d takes turns with %s" % (k, locking), flush=True)
+        process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, seed, locking,
+                      timeouts_ms)
     service.end()
 
     def await_turns():
