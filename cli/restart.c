@@ -28,6 +28,7 @@
 
 #define START_MS      80000 /* a large store takes long to open */
 #define POLL_US       10000
+#define STRANDED_MS   1000
 #define TIMEOUT_S     60
 #define TIMEOUT_S_MAX 86400
 #define CONNECT_S     3 /* time for a new daemon to connect to its peers, and for an election */
@@ -71,6 +72,14 @@ static pid_t await_next(const char *state_dir, pid_t previous)
     return 0;
 }
 
+/* Only the last release has buffers that are no early changes (node/host/old_buffers.h). */
+static bool has_stranded_buffers(const msgpack_object *status)
+{
+    const msgpack_object *ahead = admin_get(status, "ahead");
+    return admin_get_u64(ahead, "early_unconfirmed", 0) == 0 &&
+           admin_get_u64(ahead, "buffered_oldest_ms", 0) >= STRANDED_MS;
+}
+
 /* Returns false after printing an error. */
 static bool may_restart(const char *state_dir)
 {
@@ -78,11 +87,16 @@ static bool may_restart(const char *state_dir)
     if (asking_call(state_dir, "status", nullptr, &status) < 0)
         return false;
     bool is_old = old_cluster_is_running(&status.result);
+    bool has_buffers = has_stranded_buffers(&status.result);
     admin_response_deinit(&status);
     if (is_old)
         complain("%s: the daemon was not restarted: %s", asking_command(),
                  old_cluster_advise((char[ADVICE_SIZE]){}));
-    return !is_old;
+    else if (has_buffers)
+        complain("%s: the daemon was not restarted, because it has buffered writes that the new "
+                 "version could not send; wait until this host has a quorum, and then run %s",
+                 asking_command(), COMMAND("restart"));
+    return !is_old && !has_buffers;
 }
 
 /* The holder starts the next daemon, so this does not depend on systemd. */

@@ -64,9 +64,6 @@ static void warn_if_needed(const char *state_dir)
     if (admin_get_bool(admin_get(&status.result, "membership"), "is_needed", false))
         complain("warning: the other hosts have no proved quorum without this host, so their calls "
                  "may wait until you start it again");
-    if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
-        complain("warning: open files have buffered writes that no majority has confirmed, and "
-                 "can lose their ends; see the events write_refused in the daemon's log");
     can_stop_warn_of_early_changes(state_dir, &status.result);
     old_locks_warn_before_stop(state_dir, &status.result);
     warn_of_closed_port(&status.result);

@@ -528,17 +528,27 @@ bool fs_command_has_op(const void *bytes, size_t size, enum fs_op op)
     return size >= 2 && ((const uint8_t *)bytes)[1] == op;
 }
 
-uint32_t fs_command_changes(const void *bytes, size_t size)
+static uint32_t count_changes(const struct fs_command *ahead)
 {
-    struct fs_command c;
     uint64_t time_ns;
     uint32_t count = 0, change_size;
-    if (!fs_command_has_op(bytes, size, FS_AHEAD) || fs_command_decode(bytes, size, &c))
-        return 1;
-    struct cursor changes = cursor_of(c.data, c.data_size);
+    struct cursor changes = cursor_of(ahead->data, ahead->data_size);
     while (take_bytes(&changes, &time_ns, &change_size))
         count++;
     return count;
+}
+
+uint32_t fs_command_changes(const void *bytes, size_t size)
+{
+    struct fs_command c;
+    if (!fs_command_has_op(bytes, size, FS_AHEAD) || fs_command_decode(bytes, size, &c))
+        return 1;
+    return count_changes(&c);
+}
+
+uint64_t fs_ahead_last(const struct fs_command *ahead)
+{
+    return ahead->number + count_changes(ahead) - 1;
 }
 
 int fs_ahead_take(struct cursor *data, uint64_t *time_ns, struct fs_command *c)

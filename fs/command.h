@@ -352,6 +352,8 @@ size_t fs_ahead_encode(void *data, size_t room, uint64_t time_ns, const struct f
 int fs_ahead_take(struct cursor *data, uint64_t *time_ns, struct fs_command *c);
 /* 0; -EBADMSG: @bytes are no change that can be made ahead. */
 int fs_ahead_decode(const void *bytes, size_t size, struct fs_command *c);
+/* The number of the last change in the FS_AHEAD @ahead. */
+uint64_t fs_ahead_last(const struct fs_command *ahead);
 /* How many changes the encoded command makes, at most: 1, but for FS_AHEAD. */
 uint32_t fs_command_changes(const void *bytes, size_t size);
 /* Checks the operation of an encoded command without decoding it. */

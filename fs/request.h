@@ -30,26 +30,25 @@ struct claimed {
 enum { HANDLE_NUMBER_BITS = 48 };
 #define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
 
-/* The part of a request in buffered writes (fs/writebehind/streams.h) and in early changes. */
-struct request_stream {
-    enum stream_role {
-        STREAM_NONE,       /* it waits for all earlier buffers, and then proceeds as usual */
-        STREAM_WRITE,      /* it may be buffered in a claimed directory */
-        STREAM_CORE_WRITE, /* it may be buffered anywhere */
-        STREAM_FLUSH,      /* it has no bytes, and only waits for all earlier buffers */
-        STREAM_SEND,       /* it writes a buffer */
-        STREAM_EARLY,      /* as STREAM_NONE, but it may return before it is confirmed */
+/* The part of a request in early changes (docs/internals/early-changes.md). */
+struct request_early {
+    enum early_role {
+        EARLY_NEVER,
+        EARLY_ALLOWED, /* it may return before it is confirmed */
+        EARLY_CLOSE, /* it has no bytes, and waits until all earlier changes are confirmed */
     } role;
+    bool is_buffered; /* the close of its descriptor will wait for it */
     uint64_t handle;  /* the request fails if data of this descriptor was refused; 0: none */
     uint64_t ino;     /* of an early change, or of a descriptor that is open for writing */
-    uint16_t service; /* of the caller of a change that may be buffered or early */
+    uint16_t service; /* of the caller of a change that may be early */
 };
 
-/* A write that may have RWF_APPEND (fs/fuse/ops/append.h). All zeros for any other request. */
+/* A write that may have RWF_APPEND or RWF_NOAPPEND (fs/fuse/ops/append.h). All zeros for any other
+ * request. */
 struct request_append {
     /* Called when the write becomes synchronous, without a lock. May replace its bytes. */
     void (*examine)(struct request *r);
-    const struct doubted_sizes *doubted;
+    const struct doubted_sizes *doubted; /* NULL: the size of any file is doubted */
 };
 
 /* The state of a request in node/writebehind, which alone changes it. */
@@ -61,8 +60,6 @@ struct passing {
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;
-    uint64_t last_buffer;      /* of streams, when it was submitted */
-    uint32_t load_size;        /* its part of the load (fs/writebehind/own_load.h) */
     uint32_t fetches;          /* the chunks for which it has waited, on a light member */
     bool expects_fsync;        /* a write that an fsync will probably follow */
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */
@@ -85,12 +82,11 @@ struct request {
     bool awaits_terms; /* a change that is not patient, and yet is kept where another host has
                           claimed what it looks at; the caller's */
     bool skips_room_wait; /* a patient change from a thread that must not wait; the caller's */
-    bool is_unhurried;    /* submitting it does not wake the loop; the caller's */
     bool is_durable; /* a majority is to have it on disk when it ends; the caller's */
     uint64_t synced_ino; /* of an fsync; 0: a barrier that waits for apply; the caller's */
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
     bool holds_changes; /* a read that keeps write-behind waiting until it has run; the node's */
-    struct request_stream stream;
+    struct request_early early;
     struct request_append append;
     struct passing passing;
     struct fetch_wait fetch;

@@ -63,7 +63,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->layout = TAKEOVER_LAYOUT | (m->is_buffered ? TAKEOVER_IS_BUFFERED : 0);
     takeover_floor_mark(e);
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
-    if (m->is_relaxed) /* its early changes can outlast the mount */
+    if (m->is_relaxed || m->is_buffered) /* its early changes can outlast the mount */
         holding_stay();
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
 }
@@ -133,7 +133,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .is_buffered = m->is_buffered,
         .is_relaxed = m->is_relaxed,
         .is_parallel = m->is_parallel,
-        .streams = writebehind_streams(h->writebehind),
+        .refusals = writebehind_refusals(h->writebehind),
         .exchange = n->settling.exchange,
         .resumes = !m->request,
         .has_new_node_id = h->takeover && h->takeover->node_id != h->config.node_id,

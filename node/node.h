@@ -212,7 +212,7 @@ void threads_on_change(void *node, const struct fs_change *change);
 /* For struct writebehind_edges. */
 void threads_record_loss(void *node, uint64_t generation, uint64_t changes);
 void threads_on_stopped(void *node);
-struct stream_descriptors threads_on_refused(void *node, uint64_t ino);
+struct refused_descriptors threads_on_refused(void *node, uint64_t ino);
 bool threads_is_database(void *node, uint64_t ino);
 void threads_fetch(void *node, struct request *r);
 const struct command *threads_passed_command(void *node, uint64_t slot);

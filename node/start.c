@@ -345,7 +345,7 @@ static int open_ahead(struct node *n)
     const struct writebehind_edges edges = {.store = h->store,
                                             .clients = &h->clients,
                                             .reads = &h->reads,
-                                            .streams = h->takeover ? &h->takeover->streams : NULL,
+                                            .refusals = h->takeover ? &h->takeover->refusals : NULL,
                                             .context = n,
                                             .passed_command = threads_passed_command,
                                             .record_loss = threads_record_loss,

@@ -51,6 +51,7 @@ void takeover_open(struct node *n, const struct held *held)
     if (!e)
         return;
     check_holder_lock(n->host.state_dir);
+    old_buffers_refuse(&e->old_buffers, &e->refusals, e->announced);
     if (device >= 0 && !device_is_connected(device)) { /* unmounted while no daemon was running */
         close(device);
         holding_drop();
@@ -148,10 +149,7 @@ void takeover_resume(struct node *n)
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
     if (n->heritage.device < 0)
         e->node_id = h->config.node_id;
-    else if (!is_same && streams_next(writebehind_streams(h->writebehind), 0))
-        takeover_progress_abandon(h, -ENOTRECOVERABLE); /* the buffer may have been written */
     h->has_session = clients_keep(&h->clients, &e->session, is_same);
-    writebehind_inherit_streams(h->writebehind, n->heritage.device >= 0);
     if (n->heritage.device < 0)
         return;
     int rc = snapshots_find_orphans(h);

@@ -324,7 +324,7 @@ void threads_on_change(void *context, const struct fs_change *change)
     if (change->kind == FS_ORPHANED && change->node == 0)
         pending_space_on_deleted(&n->pending_space);
     if (change->kind == FS_ORPHANED || (change->is_shrink && change->offset == 0))
-        (void)streams_acknowledge(writebehind_streams(n->host.writebehind), change->ino,
+        (void)refusals_acknowledge(writebehind_refusals(n->host.writebehind), change->ino,
                                   change->slot);
     pthread_mutex_lock(&m->lock);
     if (m->frontend)
@@ -337,11 +337,11 @@ void threads_record_loss(void *context, uint64_t generation, uint64_t changes)
     losses_record(&((struct node *)context)->losses, generation, changes);
 }
 
-struct stream_descriptors threads_on_refused(void *context, uint64_t ino)
+struct refused_descriptors threads_on_refused(void *context, uint64_t ino)
 {
     struct mount *m = &((struct node *)context)->host.mount;
     LOCK_UNTIL_RETURN(m);
-    return m->frontend ? frontend_on_refused(m->frontend, ino) : (struct stream_descriptors){};
+    return m->frontend ? frontend_on_refused(m->frontend, ino) : (struct refused_descriptors){};
 }
 
 bool threads_is_database(void *context, uint64_t ino)

@@ -85,7 +85,7 @@ void can_stop_warn_of_unmount(const char *state_dir, bool is_synced)
         return;
     warn_of_refusals(&status.result);
     if (!is_synced && has_unconfirmed_early_changes(&status.result))
-        complain("warning: with the option relaxed, writes have returned that no majority has "
+        complain("warning: writes have returned that no majority has "
                  "confirmed; do not stop or restart the daemon until it has sent them");
     admin_response_deinit(&status);
 }
@@ -108,7 +108,7 @@ void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object 
 {
     warn_of_refusals(status);
     if (has_unconfirmed_early_changes(status) && are_early_changes_stranded(state_dir))
-        complain("warning: with the option relaxed, writes have returned that no majority has "
+        complain("warning: writes have returned that no majority has "
                  "confirmed, and they can be lost; after the next start, look for refused files in "
                  "%s, and for the events write_refused in the daemon's log",
                  COMMAND("status"));

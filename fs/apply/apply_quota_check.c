@@ -2,9 +2,10 @@
  *
  * Invariant: a quota's usage plus the unspent grants of open claim generations grows only up to its
  * limit. A write-behind change spends an upper bound of its growth that depends on the command and
- * the file size alone, so the write buffer and the store subtract the same amount. Only a restore
- * (FS_GID_RESTORE), a late change (fs/apply/apply_late.h) and the deleted files that a returning
- * host still uses (fs/store/orphans/holds.h) can exceed a limit. */
+ * the file size alone, so the store subtracts no more than the write buffer did. It subtracts less
+ * for writes that were joined (fs/writebehind/batch.h). Only a restore (FS_GID_RESTORE), a late
+ * change (fs/apply/apply_late.h) and the deleted files that a returning host still uses
+ * (fs/store/orphans/holds.h) can exceed a limit. */
 #include "fs/apply/apply_quota.h"
 
 #include <errno.h>
@@ -299,14 +300,6 @@ int apply_quota_check_write(struct apply *a, const struct inode *inode, uint64_t
                             uint64_t size)
 {
     return apply_quota_check_copy(a, inode, offset, size, NULL);
-}
-
-bool write_buffer_fits_quotas(struct store *on, uint64_t ino, uint64_t size)
-{
-    struct inode inode;
-    struct apply a = {.s = on,
-                      .term = claims_find_host(on->claims, on->sessions->sessions[0].node)->number};
-    return inode_get(on, ino, &inode) == 0 && apply_quota_check_write(&a, &inode, 0, size) == 0;
 }
 
 int apply_quota_check_allocation(struct apply *a, const struct inode *inode, uint64_t bytes)

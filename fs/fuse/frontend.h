@@ -19,7 +19,7 @@
 #include "fs/pin_set.h"
 #include "fs/request.h"
 #include "fs/store/store.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 
 struct frontend;
 
@@ -130,7 +130,7 @@ struct frontend_config {
     struct open_files_memory *open_files;  /* NULL without `kept` */
     struct current_pages *current_pages;   /* one for each held outcome; NULL without `kept` */
     struct lost_pages_memory *lost_pages;  /* NULL without `kept` */
-    struct streams *streams;               /* the node's */
+    struct refusals *refusals;               /* the node's */
     struct exchange *exchange;             /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */
     bool is_relaxed;                       /* the mount option */
@@ -194,7 +194,7 @@ void frontend_on_installed(struct frontend *f);
  * the kernel's caches, so that every later call reaches the daemon. */
 void frontend_on_stopped(struct frontend *f);
 /* Any thread. The callbacks `on_refused` and `is_database` of node/writebehind/writebehind.h. */
-struct stream_descriptors frontend_on_refused(struct frontend *f, uint64_t ino);
+struct refused_descriptors frontend_on_refused(struct frontend *f, uint64_t ino);
 bool frontend_has_database(struct frontend *f, uint64_t ino);
 
 /* From the loop, about ten times a second: end what waited longer than timeo, and what a signal

@@ -68,14 +68,14 @@ void call_submit_unlock(struct call *c)
         call_submit(c);
 }
 
-struct request_stream call_descriptor(uint64_t ino, uint64_t handle)
+struct request_early call_descriptor(uint64_t ino, uint64_t handle)
 {
-    return (struct request_stream){.handle = handle, .ino = handle_is_writable(handle) ? ino : 0};
+    return (struct request_early){.handle = handle, .ino = handle_is_writable(handle) ? ino : 0};
 }
 
 int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    return streams_descriptor_error(f->config.streams, call_descriptor(ino, handle).ino, handle);
+    return refusals_descriptor_error(f->config.refusals, call_descriptor(ino, handle).ino, handle);
 }
 
 uint64_t calls_last_returned(const struct frontend *f)
@@ -90,11 +90,7 @@ bool calls_are_unconfirmed(const struct frontend *f, uint64_t last_returned)
 
 int call_unlock_error(const struct call *c)
 {
-    const struct frontend_config *config = &c->frontend->config;
-    if (!config->is_buffered && !config->is_relaxed)
-        return 0;
-    if ((config->is_buffered && streams_first(config->streams) <= c->u.lock.last_buffer) ||
-        calls_are_unconfirmed(c->frontend, c->u.lock.last_returned))
+    if (calls_are_unconfirmed(c->frontend, c->u.lock.last_returned))
         return EIO;
     return c->op == FS_LOCK_LEAVE ? call_descriptor_error(c->frontend, c->u.lock.ino, c->u.lock.as.handle)
                                   : 0;

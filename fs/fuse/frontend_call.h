@@ -119,8 +119,7 @@ struct call {
             struct fs_lock as;
             uint64_t ino, epoch; /* epoch: of the session in which it is queued; 0: it is not */
             uint64_t revocations; /* for locked_renew() */
-            uint64_t last_buffer; /* of streams, when an unlock began */
-            uint64_t last_returned; /* of early changes, likewise */
+            uint64_t last_returned; /* of early changes, when an unlock began */
             uint64_t patience_ns; /* of a request without FS_LOCK_WAIT */
             struct call *change;  /* that follows this PID lock or probe; this call owns it */
             verdict_fn *on_verdict; /* receives `change` */
@@ -195,8 +194,8 @@ int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handl
 uint64_t calls_last_returned(const struct frontend *f);
 /* Any thread. A majority lacks one of those changes, which may still be written late. */
 bool calls_are_unconfirmed(const struct frontend *f, uint64_t last_returned);
-/* The errno with which the unlock @c must end now, although it takes effect: earlier buffered
- * writes are not confirmed, or it is the close of a descriptor whose data was refused. Otherwise 0.
+/* The errno with which the unlock @c must end now, although it takes effect: earlier early
+ * changes are not confirmed, or it is the close of a descriptor whose data was refused. Otherwise 0.
  */
 int call_unlock_error(const struct call *c);
 /* The change @c is applied, but its reply waits for a drop of its file's pages. If it is answered

@@ -22,7 +22,6 @@
 #include "fs/fuse/tables/overlaps.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/tables/snapshot_use.h"
-#include "fs/fuse/tables/stream_files.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/frontend_init.h"
@@ -264,7 +263,7 @@ struct frontend {
     struct replay_state replay;
     struct open_files *open_files;
     struct lost_pages lost_pages;
-    struct stream_files stream_files;
+    _Atomic uint64_t cores[16]; /* the handles of core dumps; 0: free (fs/fuse/ops/early.h) */
     struct uring_guard uring_guard;
     struct doubted_sizes doubted_sizes; /* for fs/fuse/ops/append.h */
     struct snapshot_use snapshot_use;

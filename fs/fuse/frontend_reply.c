@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "fs/fuse/open_mode.h"
+#include "fs/fuse/ops/early.h"
 #include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/service.h"
 
@@ -198,13 +199,6 @@ bool frontend_is_inherited(struct frontend *f, uint64_t ino)
            (!atomic_load(&f->caches.may_grant) || inode_refs_is_supposed(f->config.inodes, ino));
 }
 
-/* After a takeover, a file that the kernel already held may have unknown descriptors. */
-static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_info *file)
-{
-    return f->config.is_buffered && file->direct_io && atomic_load(&f->caches.may_grant) &&
-           !inode_refs_is_supposed(f->config.inodes, ino);
-}
-
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
                                 uint16_t opener, unsigned file_facts)
 {
@@ -220,8 +214,6 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);
-    stream_files_on_open(&f->stream_files, attr, may_buffer(f, attr->ino, &file) ? file.fh : 0,
-                         flags);
     return file;
 }
 
@@ -229,11 +221,7 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
 {
     pages_on_release(f->caches.pages, ino, flags);
     refused_pages_on_release(f, ino);
-    stream_files_on_release(&f->stream_files, ino, handle);
-    streams_on_release(f->config.streams, handle);
-    if (streams_have_errors(f->config.streams) && !open_files_are_incomplete(f->open_files) &&
-        !open_files_have(f->open_files, ino, USE_WRITE))
-        streams_on_file_closed(f->config.streams, ino);
+    early_on_release(f, ino, handle);
     uring_on_release(&f->uring_guard, handle);
 }
 

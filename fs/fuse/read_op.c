@@ -44,18 +44,6 @@ static struct store_reader *reader_for(const struct read_op *op, const struct lo
     return op->node ? from->store : from->both;
 }
 
-static uint64_t find_buffered(const struct read_op *op, const struct read_set *set)
-{
-    struct streams *s = ((const struct frontend *)fuse_req_userdata(op->fuse))->config.streams;
-    if (op->first_buffer == 0 || op->first_buffer > streams_last(s) || op->accepts_local ||
-        op->node)
-        return 0;
-    for (size_t i = 0; i < set->child_count; i++)
-        if (streams_have(s, set->children[i], op->first_buffer))
-            return set->children[i];
-    return streams_have(s, set->inos[0], op->first_buffer) ? set->inos[0] : 0;
-}
-
 static void look(const struct read_op *op, struct store_reader *reader, uint64_t timeout_ns,
                  struct found *found)
 {
@@ -65,7 +53,6 @@ static void look(const struct read_op *op, struct store_reader *reader, uint64_t
     op->look(op, reader, found);
     /* An open returns no data, and waits for nothing. */
     found->is_unconfirmed = !op->accepts_local && write_buffer_read_is_unconfirmed(reader);
-    found->buffered_ino = find_buffered(op, &found->set);
 }
 
 static void look_for_claims(const struct read_op *op, struct store_reader *reader,
@@ -250,21 +237,6 @@ static void serve_with_slots(const struct read_op *op)
         c->frontend->config.backend.sync(c->frontend->config.backend.context, &c->request);
 }
 
-/* Writes that are buffered meanwhile are concurrent, and the later reply is not cached. */
-static void serve_flushed(const struct read_op *op, uint64_t ino)
-{
-    struct call *c = call_new_read(op);
-    if (!c)
-        return;
-    stream_files_on_read(&c->frontend->stream_files, ino);
-    c->is_sync = true;
-    c->u.read.first_buffer = UINT64_MAX;
-    c->request.complete = read_synced;
-    c->request.stream.role = STREAM_FLUSH;
-    if (call_wait(c))
-        c->frontend->config.backend.sync(c->frontend->config.backend.context, &c->request);
-}
-
 static void reply_direct(const struct read_op *op, struct store_reader *reader,
                          struct chunk_reply *reply)
 {
@@ -333,7 +305,6 @@ static void reply_found(const struct read_op *op, const struct found *found)
 enum read_outcome {
     READ_STOPPED,
     READ_NEEDS_RECALL,
-    READ_NEEDS_FLUSH,
     READ_NEEDS_CONFIRMATION,
     READ_NEEDS_SLOTS,
     READ_NEEDS_INDEX,
@@ -352,8 +323,6 @@ static enum read_outcome outcome_of(const struct read_op *op, const struct found
     /* The result is not final, even if it is an error. */
     if (found->claimed.term)
         return READ_NEEDS_RECALL;
-    if (found->buffered_ino)
-        return READ_NEEDS_FLUSH;
     if (found->is_unconfirmed)
         return READ_NEEDS_CONFIRMATION;
     if (found->has_no_slot)
@@ -386,9 +355,6 @@ static void answer(const struct read_op *op, const struct found *found)
         break;
     case READ_NEEDS_RECALL:
         wait_for(op, WAIT_CLAIM, &found->claimed);
-        break;
-    case READ_NEEDS_FLUSH:
-        serve_flushed(op, found->buffered_ino);
         break;
     case READ_NEEDS_CONFIRMATION:
         wait_for(op, WAIT_CONFIRMATION, NULL);
@@ -438,8 +404,8 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
         backend->changes_ahead(backend->context) != changes)
         verdict = PENDING_PASSING;
     /* A write-behind change may wait for this worker's reply while it holds the lock that sync()
-     * takes, so a reader thread must wait for the slots or the buffers. */
-    if (found.has_no_slot || found.buffered_ino || (found.claimed.term && op->accepts_local))
+     * takes, so a reader thread must wait for the slots. */
+    if (found.has_no_slot || (found.claimed.term && op->accepts_local))
         verdict = PENDING_TOUCHED;
     bool is_clear = verdict == PENDING_CLEAR;
     if (is_clear)
@@ -671,7 +637,5 @@ void read_op_serve(const struct read_op *op)
         serve_own(&begun);
         return;
     }
-    if (begun.first_buffer == 0)
-        begun.first_buffer = streams_first(f->config.streams);
     serve_new(&begun);
 }

@@ -29,7 +29,6 @@ struct found {
     bool needs_alias;        /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
     struct claimed claimed;  /* the claim to wait for; term 0: none */
     bool is_unconfirmed;     /* it depends on a change that a majority may not have */
-    uint64_t buffered_ino;   /* a file whose buffered writes it may lack; 0: none */
     bool needs_index;        /* the result is valid only after a read index */
     bool has_hole;           /* the reply would report a hole */
     bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
@@ -79,16 +78,14 @@ struct read_op {
     size_t size;
     int whence, open_flags;
     uint64_t size_before_fetch; /* the largest size of the file at a cache miss */
-    /* It must include the buffers of streams from this one on. read_op_serve() replaces 0. */
-    uint64_t first_buffer;
-    uint32_t repairs;    /* how often it waited for the repair of a record */
-    bool is_gate;        /* the reply lets path walks use a directory's cached names */
-    bool has_attributes; /* the reply reports the attributes that were found */
-    bool is_for_read;    /* a GETATTR that the kernel sends before a read */
-    bool is_statx;       /* a GETATTR whose reply has the time of birth */
-    bool accepts_local;  /* the local store suffices, even if it is behind */
-    bool is_open;        /* an OPEN of a file: other hosts' changes must precede it, not its own */
-    bool is_gauge;       /* fs/fuse/system/gauge.h waits for it, so it waits for nothing */
+    uint32_t repairs;           /* how often it waited for the repair of a record */
+    bool is_gate;               /* the reply lets path walks use a directory's cached names */
+    bool has_attributes;        /* the reply reports the attributes that were found */
+    bool is_for_read;           /* a GETATTR that the kernel sends before a read */
+    bool is_statx;              /* a GETATTR whose reply has the time of birth */
+    bool accepts_local;         /* the local store suffices, even if it is behind */
+    bool is_open;  /* an OPEN of a file: other hosts' changes must precede it, not its own */
+    bool is_gauge; /* fs/fuse/system/gauge.h waits for it, so it waits for nothing */
     bool is_measured, has_wrong_size; /* the results of settle_end(), with `measured_size` */
     bool is_written_back;             /* it has waited for the modified pages of mappings */
     bool has_index;     /* it has waited for a read index, so any later snapshot is current */

@@ -91,7 +91,7 @@ static bool has_rights(const struct statx *kernels, const struct fs_attr *attr)
 enum finding { IS_RIGHT, IS_WRONG, IS_CHANGING, IS_UNREACHABLE };
 
 /* The store is read after the kernel, so this host's own writes cannot make the size look too
- * large. Its buffered writes are in neither the store nor a GETATTR reply. */
+ * large. */
 static enum finding examine(struct frontend *f, uint64_t ino, struct doubt doubt, uint64_t *size)
 {
     const struct forced_reply forced = doubts_find_forced(f->caches.doubts, ino, 0, clock_now_ns());
@@ -100,8 +100,7 @@ static enum finding examine(struct frontend *f, uint64_t ino, struct doubt doubt
     int rc = measure(f, ino, false, &kernels);
     if (rc < 0)
         return rc == -ETIMEDOUT ? IS_CHANGING : IS_UNREACHABLE;
-    if (look_read_attr(f->config.store, f->config.layer, ino, &attr, nullptr) < 0 ||
-        streams_have(f->config.streams, ino, streams_first(f->config.streams)))
+    if (look_read_attr(f->config.store, f->config.layer, ino, &attr, nullptr) < 0)
         return IS_UNREACHABLE;
     if (must_await(f, &forced, &kernels, attr.size))
         return IS_CHANGING;

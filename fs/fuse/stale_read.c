@@ -68,20 +68,13 @@ static bool may_miss_own_change(const struct read_op *op, const struct look *vie
     return stored.slot != buffered.slot && (!S_ISDIR(stored.mode) || op->through);
 }
 
-static bool has_buffer(const struct frontend *f, const struct read_op *op,
-                       struct store_reader *store)
-{
-    struct streams *s = f->config.streams;
-    return !streams_are_empty(s) && streams_have(s, target_of(op, store).ino, streams_first(s));
-}
-
 bool stale_read_refuses(const struct read_op *op, struct store_reader *store)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     struct look view;
     if (needs_current_data(f, op) || look_from(&view, store, f->config.layer) < 0)
         return true;
-    bool refuses = !op->node && (may_miss_own_change(op, &view) || has_buffer(f, op, store));
+    bool refuses = !op->node && may_miss_own_change(op, &view);
     look_from_end(&view);
     return refuses;
 }

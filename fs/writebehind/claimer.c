@@ -64,11 +64,9 @@ static bool is_empty(const struct claimer *c)
     return c->queue.first > c->queue.last;
 }
 
-bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes)
+static bool has_room(const struct claimer_queue *q)
 {
-    const struct claimer_queue *q = &c->queue;
-    return q->last + 1 - q->first + changes < CLAIMER_WINDOW &&
-           q->bytes + bytes < CLAIMER_QUEUE_BYTES_MAX;
+    return q->last + 1 - q->first < CLAIMER_WINDOW && q->bytes < CLAIMER_QUEUE_BYTES_MAX;
 }
 
 /* The last change whose call may have returned, early or not. */
@@ -96,10 +94,17 @@ static void send(struct claimer *c, struct claimer_effects *out)
     uint64_t last = q->first - 1 + CLAIMER_WINDOW;
     if (last > q->last)
         last = q->last;
+    q->held_bytes = 0;
     if (q->sent >= last)
         return;
     add(out, CLAIMER_SEND, q->generation, q->sent + 1, last);
     q->sent = last;
+}
+
+void claimer_send_held(struct claimer *c, struct claimer_effects *out)
+{
+    if (c->queue.held_bytes > 0 && c->is_open && claimer_has_generation(c))
+        send(c, out);
 }
 
 static void drop_applied(struct claimer *c, struct claimer_effects *out)
@@ -371,8 +376,6 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
     if (!claimer_has_generation(c) || q->yield || q->sent < q->last ||
         !(c->generation.wanted || is_unknown || is_used_up || is_idle))
         return;
-    if (c->has_streams && !is_unknown)
-        return;
     if (c->generation.wanted)
         pause(c, c->generation.wanted, now_ns);
     for (int i = 0; i < CLAIMER_FILES; i++)
@@ -408,7 +411,8 @@ void claimer_on_applied(struct claimer *c, uint64_t applied, const struct claime
     /* A queue that was saved on disk may end before the applied changes. */
     if (g->number != c->queue.generation || g->is_over || g->applied > c->queue.last)
         restart_queue(c, out);
-    send(c, out);
+    if (c->queue.held_bytes == 0 || c->generation.wanted)
+        send(c, out);
     yield_if_due(c, is_unknown, now_ns, out);
     check_queue(&c->queue);
 }
@@ -445,8 +449,8 @@ void claimer_on_recall(struct claimer *c, uint64_t generation, uint64_t dir)
         c->generation.wanted = dir;
 }
 
-void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, int error,
-                       struct claimer_effects *out)
+void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, uint64_t last,
+                       int error, struct claimer_effects *out)
 {
     struct claimer_queue *q = &c->queue;
     if (error != EAGAIN || !claimer_has_generation(c) || generation != c->generation.number ||
@@ -455,8 +459,8 @@ void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, 
     /* It overtook its predecessor. */
     if (number == q->yield) {
         add(out, CLAIMER_YIELD, generation, number, 0);
-    } else if (number <= q->sent) {
-        add(out, CLAIMER_SEND, generation, number, number);
+    } else if (last <= q->sent) {
+        add(out, CLAIMER_SEND, generation, number, last);
         q->hurried = c->generation.applied;
     }
 }
@@ -508,21 +512,15 @@ bool claimer_may_read_own(const struct claimer *c)
     return c->is_open && c->applied >= c->ending;
 }
 
-enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read,
-                                          const struct claimer_inodes *inodes)
-{
-    if (!may_read || !claimer_may_read_own(c) || !claimer_has_generation(c) || c->queue.yield)
-        return CLAIMER_SYNCHRONOUS;
-    if (inodes->is_single && has_busy_names(c, inodes->inos[1]))
-        return CLAIMER_SYNCHRONOUS;
-    return is_busy(c, inodes) || !claimer_has_room(c, 0, 0) ? CLAIMER_WAIT : CLAIMER_WRITE_BEHIND;
-}
-
 enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
                                  const struct claimer_inodes *inodes)
 {
-    return c->generation.wanted ? CLAIMER_SYNCHRONOUS
-                                : claimer_choose_reserved(c, may_read, inodes);
+    if (!may_read || !claimer_may_read_own(c) || !claimer_has_generation(c) || c->queue.yield ||
+        c->generation.wanted)
+        return CLAIMER_SYNCHRONOUS;
+    if (inodes->is_single && has_busy_names(c, inodes->inos[1]))
+        return CLAIMER_SYNCHRONOUS;
+    return is_busy(c, inodes) || !has_room(&c->queue) ? CLAIMER_WAIT : CLAIMER_WRITE_BEHIND;
 }
 
 /* No other host can have the file yet. One that recalls it later asks for the returned changes. */
@@ -534,7 +532,7 @@ bool claimer_may_return(const struct claimer *c, bool may_read, struct barrier_p
            position.generation == q->generation && position.number == last_returned(q) + 1;
 }
 
-void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
+void claimer_on_buffered(struct claimer *c, uint32_t size, bool may_hold, uint64_t now_ns,
                          struct claimer_effects *out)
 {
     struct claimer_queue *q = &c->queue;
@@ -545,6 +543,9 @@ void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
     q->bytes += size;
     c->sizes[q->last % CLAIMER_QUEUE_MAX] = size;
     c->active_ns = now_ns;
+    q->held_bytes += size;
+    if (may_hold && q->held_bytes < CLAIMER_HELD_BYTES_MAX && q->last - q->sent < CLAIMER_HELD_MAX)
+        return;
     send(c, out);
     ASSERT(q->sent == q->last);
 }

@@ -43,6 +43,9 @@ enum {
 };
 /* No change is added to a queue of this size: another host that recalls a claim waits for it. */
 #define CLAIMER_QUEUE_BYTES_MAX (4 * MIB)
+/* Early changes are sent together once there are this many, or this many bytes. */
+constexpr uint64_t CLAIMER_HELD_MAX = CLAIMER_WINDOW / 4;
+constexpr uint64_t CLAIMER_HELD_BYTES_MAX = 256 * KIB;
 /* A generation without a change for this long is given up. */
 #define CLAIMER_IDLE_NS (5 * NS_PER_S)
 
@@ -55,7 +58,7 @@ struct claimer_generation {
 };
 
 enum claimer_effect_kind {
-    CLAIMER_SEND,      /* submit one FS_AHEAD for each of the changes `number` to `last` */
+    CLAIMER_SEND,      /* submit the changes `number` to `last`, as one or more FS_AHEAD */
     CLAIMER_HURRY,     /* submit a no-op, which makes all hosts sync their logs without delay */
     CLAIMER_YIELD,     /* submit FS_YIELD as change `number` */
     CLAIMER_CLAIM,     /* submit FS_CLAIM of the inode `number`, from the cookie `last` */
@@ -83,6 +86,7 @@ struct claimer_queue {
     uint64_t hurried;  /* no host delays the sync of the changes up to this one */
     uint64_t yield;    /* the number of the FS_YIELD; 0: none was sent */
     uint64_t bytes;
+    uint64_t held_bytes; /* of the unsent changes, which wait for more; 0: none waits */
 };
 
 /* [pause] After a recall, claims are suspended for a time that doubles. */
@@ -100,9 +104,6 @@ struct claimer {
     bool was_open;                     /* at any time since the daemon started */
     uint64_t active_ns;                /* when the generation began, or last made a change */
     uint64_t claiming;                 /* the inode of the FS_CLAIM in flight; 0: none */
-    /* Returned writes must still enter the queue (streams.h), so it is too early to yield. Set by
-     * the caller. */
-    bool has_streams;
 
     /* [busy] This host's synchronous changes in flight. */
     struct synchronous_change *synchronous;
@@ -156,10 +157,10 @@ void claimer_on_ending(struct claimer *c, uint64_t slot);
  * changes, and yields in the next claimer_on_applied(). It does not wait until the FS_WANT is
  * applied, because its store may be stalled while it continues to confirm changes. */
 void claimer_on_recall(struct claimer *c, uint64_t generation, uint64_t dir);
-/* The FS_AHEAD or FS_YIELD with @number was applied with @error. To be called after
- * claimer_on_applied() for its slot. */
-void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, int error,
-                       struct claimer_effects *out);
+/* The FS_AHEAD or FS_YIELD with the changes @number to @last was applied with @error. To be called
+ * after claimer_on_applied() for its slot. */
+void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, uint64_t last,
+                       int error, struct claimer_effects *out);
 /* The FS_CLAIM was applied, and returned @cookie. */
 void claimer_on_claimed(struct claimer *c, uint64_t cookie, uint64_t now_ns);
 
@@ -173,16 +174,14 @@ enum claimer_path {
 /* @may_read: [lease, bound] this host may serve reads from its own store now. */
 enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
                                  const struct claimer_inodes *inodes);
-/* The same for returned writes, which a recall waits for. */
-enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read,
-                                          const struct claimer_inodes *inodes);
 /* The call of the unconfirmed change at @position may return early now. */
 bool claimer_may_return(const struct claimer *c, bool may_read, struct barrier_position position);
-/* The queue would still have room after @changes more, of @bytes in total. */
-bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes);
-/* A change of @size bytes was added to the buffer. */
-void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
+/* A change of @size bytes was added to the buffer. @may_hold: its call may return early, so it need
+ * not be sent before claimer_send_held(). */
+void claimer_on_buffered(struct claimer *c, uint32_t size, bool may_hold, uint64_t now_ns,
                          struct claimer_effects *out);
+/* To be called periodically, and before anybody waits for a change of the queue. */
+void claimer_send_held(struct claimer *c, struct claimer_effects *out);
 /* Registers @change, which may be submitted once the returned barrier is clear. It stays registered
  * until claimer_end(), even if its caller has gone. */
 struct barrier_position claimer_begin(struct claimer *c, struct synchronous_change *change,

@@ -29,6 +29,21 @@ static bool may_end_session(const struct confirmation *c, const struct command *
            (decoded->op == FS_SESSION_OPEN && command->node == c->node);
 }
 
+/* Apply can stop within other lists of changes (batch.h). */
+static bool is_applied_whole(const struct fs_command *ahead)
+{
+    struct cursor changes = cursor_of(ahead->data, ahead->data_size);
+    struct fs_command change;
+    uint64_t time_ns;
+    if (fs_ahead_last(ahead) == ahead->number)
+        return true;
+    do {
+        if (fs_ahead_take(&changes, &time_ns, &change) < 0 || !fs_command_can_be_late(&change))
+            return false;
+    } while (changes.left > 0);
+    return true;
+}
+
 /* A sequence number that is not the highest may have been used in an earlier slot, where the change
  * came too early. The session would then only repeat that result. */
 static bool is_next_change(const struct confirmation *c, const struct command *command,
@@ -36,7 +51,7 @@ static bool is_next_change(const struct confirmation *c, const struct command *c
 {
     return command->epoch == c->epoch && command->sequence > c->sequence &&
            decoded->term == c->generation && decoded->number == c->number + 1 &&
-           fs_command_changes(command->bytes, command->size) == 1;
+           is_applied_whole(decoded);
 }
 
 bool confirmation_step(struct confirmation *c, const struct command *command)
@@ -55,7 +70,7 @@ bool confirmation_step(struct confirmation *c, const struct command *command)
     if (is_own && decoded.op == FS_AHEAD) {
         if (!is_next_change(c, command, &decoded))
             return false;
-        c->number = decoded.number;
+        c->number = fs_ahead_last(&decoded);
     }
     if (is_own && command->epoch == c->epoch && command->sequence > c->sequence)
         c->sequence = command->sequence;

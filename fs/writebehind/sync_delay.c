@@ -1,5 +1,7 @@
 #include "fs/writebehind/sync_delay.h"
 
+#include <sys/param.h>
+
 #include "fs/command.h"
 #include "fs/stripped.h"
 
@@ -18,8 +20,9 @@ bool sync_delay_is_ended_by(const struct command *command)
 
 void sync_delay_add(struct sync_delay *d, const struct command *command, uint64_t now_ns)
 {
-    if (d->votes++ == 0)
+    if (d->votes == 0)
         d->since_ns = now_ns;
+    d->votes += MAX(fs_command_changes(command->bytes, command->size), 1);
     /* Decisions wait for a light member's lease, so its batches must end with the others'. */
     d->bytes += command->size + stripped_bytes(command);
 }

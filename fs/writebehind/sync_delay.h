@@ -20,7 +20,7 @@ enum { SYNC_DELAY_VOTES = 64 };
 
 /* The records that were appended to the log since its last sync began. */
 struct sync_delay {
-    uint32_t votes; /* whose sync may be delayed */
+    uint32_t votes; /* whose sync may be delayed; one counts for each of its changes */
     uint64_t bytes;
     uint64_t since_ns; /* of the first of these votes */
     bool is_urgent;    /* another record is among them */

@@ -77,9 +77,6 @@ int write_buffer_epoch(const struct write_buffer *b, uint64_t *epoch);
  * and was not a refused lock. */
 int write_buffer_apply(struct store *on, uint64_t time_ns, const void *command, size_t size,
                        struct fs_outcome *outcome);
-/* Whether the grants of all quotas of the file @ino cover @size more bytes (defined in fs/apply).
- * The change must be aborted afterwards. */
-bool write_buffer_fits_quotas(struct store *on, uint64_t ino, uint64_t size);
 /* On a light member, write_buffer_apply() returns -EREMOTE if it changes a part of a chunk that is
  * not cached. This is that chunk of the file @ino, until the next change begins. */
 struct chunk_span write_buffer_missing(const struct write_buffer *b, uint64_t ino);

@@ -144,17 +144,12 @@ static void complete(struct request *r, int error, const struct fs_outcome *outc
     (r->passing.intercept ? r->passing.intercept : r->complete)(r, error, outcome);
 }
 
-static bool is_last_unhurried(const struct clients *c)
-{
-    return c->waiting && c->waiting->prev->is_unhurried;
-}
-
 void clients_submit(struct clients *c, struct request *r)
 {
     r->submitted_ns = clock_now_ns();
     pthread_mutex_lock(&c->lock);
     int error = wait_for_space(c, r);
-    bool wakes = !r->is_unhurried && (!c->waiting || is_last_unhurried(c));
+    bool wakes = !c->waiting;
     if (error == 0) {
         c->bytes += r->size;
         DL_APPEND(c->waiting, r);
@@ -164,15 +159,6 @@ void clients_submit(struct clients *c, struct request *r)
     if (error)
         complete(r, error, NULL);
     else if (wakes)
-        c->wake(c->wake_context);
-}
-
-void clients_hurry(struct clients *c)
-{
-    pthread_mutex_lock(&c->lock);
-    bool wakes = is_last_unhurried(c);
-    pthread_mutex_unlock(&c->lock);
-    if (wakes)
         c->wake(c->wake_context);
 }
 

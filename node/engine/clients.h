@@ -104,9 +104,6 @@ bool clients_has_heir(struct clients *c, uint64_t call);
 /* Any thread. Fails the request at once when the node is stopping or it is cancelled already; may
  * wait (see above). */
 void clients_submit(struct clients *c, struct request *r);
-/* Any thread. Wakes the loop for the unhurried requests, which otherwise wait for its next tick, or
- * for a request that is not unhurried. */
-void clients_hurry(struct clients *c);
 /* Any thread. End @r with -ECANCELED if it has no number yet (or no longer one): it then never gets
  * one. May come before and during clients_submit(), not after the callback. */
 void clients_cancel(struct clients *c, struct request *r);

@@ -15,8 +15,9 @@
 #include "fs/fuse/tables/overlaps.h"
 #include "fs/fuse/tables/sqlite_memory.h"
 #include "fs/fuse/tables/takeover_mount.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 #include "node/engine/takeover_commands.h"
+#include "node/host/old_buffers.h"
 #include "state/wal/wal_mirror.h"
 #include "state/wal/wal_summary.h"
 
@@ -73,7 +74,8 @@ struct takeover_state {
     uint64_t more_reserved[65536];
     struct takeover_checked checked;
     enum name_probe name_probe;
-    struct streams_memory streams;
+    struct refusals_memory refusals;
+    struct old_buffers old_buffers;
     bool is_parallel;         /* the mount option */
     bool awaits_first_quorum; /* as in struct mount */
     enum uring_probe uring_probe;

@@ -33,7 +33,7 @@ static void name_quota(const struct host *h, struct reason *r)
             r->text, sizeof r->text);
 }
 
-static void pack_refusal(struct buffer *b, const struct host *h, const struct stream_refusal *r,
+static void pack_refusal(struct buffer *b, const struct host *h, const struct refused_file *r,
                          uint32_t *entries)
 {
     char path[PATH_MAX];
@@ -41,14 +41,14 @@ static void pack_refusal(struct buffer *b, const struct host *h, const struct st
     size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "inode", r->ino);
     pack_key_name(b, "path", rc == 0 ? path : "");
-    pack_key_text(b, "cause", r->is_late ? remedy_refusal_cause(r->error) : strerror(r->error));
+    pack_key_text(b, "cause", remedy_refusal_cause(r->error));
     pack_end_map(b, map);
 }
 
 static void pack_refusals(struct buffer *b, const struct host *h)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
+    struct refused_file list[REFUSALS_MAX];
+    uint32_t count = refusals_list(writebehind_refusals(h->writebehind), list);
     uint32_t entries = ENTRIES_SEARCHED_MAX;
     if (count == 0)
         return;

@@ -18,21 +18,8 @@ bool writebehind_report_is_stopped(const struct host *h)
     return h->mount.frontend && writebehind_is_stopped(h->writebehind);
 }
 
-static void add_refused_buffer(struct health *health, const struct stream_refusal *first,
-                               uint32_t count)
-{
-    struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "write_refused",
-                                         "remove or rewrite the files that root's status lists as "
-                                         "REFUSED; to keep them as they are, run %s",
-                                         COMMAND("ahead acknowledge"));
-    snprintf(r->text, sizeof r->text,
-             "the file with inode %" PRIu64 " lacks its end, because buffered writes were refused "
-             "(%s); affected files: %" PRIu32,
-             first->ino, strerror(first->error), count);
-}
-
 /* The file may have another host's newer data, so the remedy begins with a check. */
-static void add_refused_change(struct health *health, const struct stream_refusal *first,
+static void add_refused_change(struct health *health, const struct refused_file *first,
                                uint32_t count)
 {
     struct reason *r = health_add_reason(
@@ -48,20 +35,18 @@ static void add_refused_change(struct health *health, const struct stream_refusa
 
 void writebehind_report_add_reason(const struct host *h, struct health *health)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
+    struct refused_file list[REFUSALS_MAX];
+    uint32_t count = refusals_list(writebehind_refusals(h->writebehind), list);
     if (count > 0)
-        (list[0].is_late ? add_refused_change : add_refused_buffer)(health, list, count);
+        add_refused_change(health, list, count);
 }
 
 static void pack_refusals(struct buffer *b, const struct host *h)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list), late = 0;
-    for (uint32_t i = 0; i < count; i++)
-        late += list[i].is_late;
+    struct refused_file list[REFUSALS_MAX];
+    uint32_t count = refusals_list(writebehind_refusals(h->writebehind), list);
     pack_key_u64(b, "refused_files", count);
-    pack_key_u64(b, "refused_late_files", late);
+    pack_key_u64(b, "refused_late_files", count);
 }
 
 static void pack_losses(struct buffer *b, const struct sources *s)

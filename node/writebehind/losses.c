@@ -232,7 +232,7 @@ static void finish_acknowledging(struct losses *l)
     pack_map(&b, 2);
     losses_pack(&b, &l->acknowledged);
     pack_key_u64(&b, "refused_files",
-                 streams_acknowledge(writebehind_streams(l->host->writebehind), 0, UINT64_MAX));
+                 refusals_acknowledge(writebehind_refusals(l->host->writebehind), 0, UINT64_MAX));
     operator_reply(&l->request, &b);
     buffer_deinit(&b);
 }

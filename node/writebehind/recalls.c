@@ -67,16 +67,6 @@ static void ask(struct recalls *r, const struct host_term *t, const struct fs_co
     host_submit(r->host, c, on_answer, asked);
 }
 
-/* The late buffers of two hosts can wait for each other's generation, for the grants of a quota. */
-static bool awaits_buffers(struct recalls *r, const struct host_term *t)
-{
-    struct host *h = r->host;
-    if (clients_wait_for(&h->clients, t->number) > 0 &&
-        writebehind_has_late_buffers(h->writebehind))
-        return false;
-    return buffer_inquiry_must_wait(&r->inquiry, t, recall_due_ns(&r->recall, t->number));
-}
-
 static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
 {
     const struct host *h = r->host;
@@ -89,7 +79,8 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
         .op = FS_WANT, .term = t->number, .parent = dir ? dir : FS_ROOT_INO};
     const struct fs_command end = {.op = FS_END, .term = t->number, .number = t->ahead};
     enum recall_step step = recall_next(&r->recall, &recalled, clock_now_ns());
-    if (step == RECALL_END && !is_own && awaits_buffers(r, t))
+    if (step == RECALL_END && !is_own &&
+        buffer_inquiry_must_wait(&r->inquiry, t, recall_due_ns(&r->recall, t->number)))
         step = recall_postpone(&r->recall, t->number, clock_now_ns());
     switch (step) {
     case RECALL_WAIT:

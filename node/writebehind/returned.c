@@ -46,8 +46,7 @@ void returned_tick(void *returned)
 
 bool returned_are_applied(struct returned *r, uint64_t *last)
 {
-    if (writebehind_has_late_buffers(r->host->writebehind) ||
-        writebehind_has_late_changes(r->host->writebehind))
+    if (writebehind_has_late_changes(r->host->writebehind))
         return false;
     if (r->recalls->election.count != r->host->elections)
         return false;

@@ -23,9 +23,9 @@ struct write_buffer *writebehind_buffer(struct writebehind *w)
     return w->buffer;
 }
 
-struct streams *writebehind_streams(struct writebehind *w)
+struct refusals *writebehind_refusals(struct writebehind *w)
 {
-    return w->streams.table;
+    return w->refusals;
 }
 
 bool writebehind_may_read_own(struct writebehind *w)
@@ -63,7 +63,6 @@ static struct claimer_generation generation_of(const struct writebehind *w, uint
 static void note_applied(struct writebehind *w, struct claimer_generation g, uint64_t applied)
 {
     struct claimer_effects out = {.count = 0};
-    w->claimer.has_streams = writebehind_streams_need_claims(w);
     claimer_on_applied(&w->claimer, applied, &g, is_open(w, applied), clock_now_ns(), &out);
     writebehind_perform(w, &out);
 }
@@ -163,7 +162,7 @@ static void note_recall(struct writebehind *w, const struct touched *touched)
 {
     pthread_mutex_lock(&w->lock);
     claimer_on_recall(&w->claimer, touched->recalled, touched->wanted);
-    writebehind_send_buffers(w);
+    writebehind_send_held(w);
     pthread_mutex_unlock(&w->lock);
 }
 
@@ -171,9 +170,8 @@ bool writebehind_on_pending(struct writebehind *w, uint64_t slot, const struct t
 {
     if (touched->recalled)
         note_recall(w, touched);
-    if (touched->is_barrier && (!streams_are_empty(w->streams.table) || writebehind_has_early(w))) {
+    if (touched->is_barrier && writebehind_has_early(w)) {
         LOCK_UNTIL_RETURN(w);
-        writebehind_on_barrier(w, slot);
         writebehind_delay_barrier(w, slot);
     }
     bool is_expiry = touched->expired == w->node;
@@ -229,7 +227,7 @@ void writebehind_tick(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
     writebehind_retry_removal(w);
-    writebehind_tick_streams(w);
+    writebehind_send_held(w);
     note_applied(w, w->claimer.generation, w->claimer.applied);
     if (!atomic_load(&w->is_allowed))
         ask_to_end(w);
@@ -267,9 +265,9 @@ bool writebehind_on_decided(struct writebehind *w, uint64_t slot, const struct f
     pthread_mutex_lock(&w->lock);
     writebehind_note_decided(w, slot);
     if (own->op == FS_AHEAD)
-        w->decided = (struct barrier_position){own->term, own->number};
+        w->decided = (struct barrier_position){own->term, fs_ahead_last(own)};
     bool is_confirmed =
-        own->op != FS_AHEAD || (own->term == q->generation && own->number <= q->confirmed);
+        own->op != FS_AHEAD || (own->term == q->generation && w->decided.number <= q->confirmed);
     bool may_wait = is_confirmed && !needs_store(w);
     pthread_mutex_unlock(&w->lock);
     return may_wait;
@@ -291,8 +289,7 @@ bool writebehind_needs_store(struct writebehind *w)
 bool writebehind_is_sent(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
-    bool is_empty =
-        w->claimer.queue.first > w->claimer.queue.last && !w->streams.pending && !w->streams.cores;
+    bool is_empty = w->claimer.queue.first > w->claimer.queue.last;
     pthread_mutex_unlock(&w->lock);
     return is_empty;
 }
@@ -318,7 +315,6 @@ void writebehind_close(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
     w->is_closed = true;
-    writebehind_send_buffers(w);
     if (!write_buffer_is_empty(w->buffer))
         save(w);
     pthread_mutex_unlock(&w->lock);
@@ -404,8 +400,8 @@ int writebehind_new(const struct writebehind_edges *edges, uint64_t node, int me
     if (memory < 0) /* a saved queue must still be sent, and its generation ended */
         memory = w->own_memory = memfd_create("paxfs-ahead", MFD_CLOEXEC);
     int rc = memory >= 0 ? open_buffer(w, memory) : -errno;
-    w->streams.table = streams_new(edges->streams);
-    if (rc == 0 && !w->streams.table)
+    w->refusals = refusals_new(edges->refusals);
+    if (rc == 0 && !w->refusals)
         rc = -ENOMEM;
     if (rc < 0) {
         writebehind_free(w);
@@ -420,7 +416,7 @@ void writebehind_free(struct writebehind *w)
     if (!w)
         return;
     write_buffer_close(w->buffer);
-    writebehind_free_streams(w);
+    refusals_free(w->refusals);
     if (w->own_memory >= 0)
         close(w->own_memory);
     pthread_mutex_destroy(&w->lock);
@@ -439,7 +435,6 @@ void writebehind_view(struct writebehind *w, struct writebehind_view *view)
     view->queued = (uint32_t)(q->last + 1 - q->first);
     view->unconfirmed = (uint32_t)(q->last - q->confirmed);
     view->queued_bytes = q->bytes;
-    writebehind_view_buffers(w, view);
     writebehind_view_early(w, view);
     view->oldest_ns = view->queued ? w->made_ns[q->first % CLAIMER_QUEUE_MAX] : 0;
     pthread_mutex_unlock(&w->lock);

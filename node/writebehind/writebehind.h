@@ -12,7 +12,7 @@
 #define NODE_WRITEBEHIND_H
 
 #include "fs/request.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 #include "fs/writebehind/write_buffer.h"
 #include "node/engine/clients.h"
 #include "node/engine/reads.h"
@@ -25,7 +25,7 @@ struct writebehind_edges {
     struct store *store;
     struct clients *clients;
     struct reads *reads;
-    struct streams_memory *streams; /* NULL: there will be no next daemon */
+    struct refusals_memory *refusals; /* NULL: there will be no next daemon */
     void *context;
     /* The command of a slot that has passed, as paxos_command(). Loop thread. */
     const struct command *(*passed_command)(void *context, uint64_t slot);
@@ -36,7 +36,7 @@ struct writebehind_edges {
     void (*on_stopped)(void *context);
     /* Optional; any thread, without the lock. A late change of @ino was refused. Returns the
      * descriptors that the file has. */
-    struct stream_descriptors (*on_refused)(void *context, uint64_t ino);
+    struct refused_descriptors (*on_refused)(void *context, uint64_t ino);
     /* Likewise. This host has locks on @ino that make it the main file of an open database. */
     bool (*is_database)(void *context, uint64_t ino);
     /* On a light member: fetches the span in r->fetch, and then calls writebehind_on_fetched().
@@ -65,20 +65,15 @@ void writebehind_on_resent(struct writebehind *w, bool is_mount_gone);
 /* The previous daemon had submitted or buffered a change for the resent request @call. */
 bool writebehind_has_call(struct writebehind *w, uint64_t call);
 
-/* ---- buffered writes (fs/writebehind/streams.h); any thread ---- */
+/* ---- early changes; any thread ---- */
 
-struct streams *writebehind_streams(struct writebehind *w);
-/* Sends the previous daemon's buffers or, without its mount, reports them as refused. To be called
- * once the session is inherited, and before any request. */
-void writebehind_inherit_streams(struct writebehind *w, bool has_mount);
+struct refusals *writebehind_refusals(struct writebehind *w);
 /* The highest slot that this host may acknowledge as the holder of a read lease. A no-op is decided
- * only after the earlier buffers and early changes have their slots, so a snapshot that follows it
- * has their data. */
+ * only after the earlier early changes have their slots, so a snapshot that follows it has their
+ * data. */
 uint64_t writebehind_ack_limit(struct writebehind *w);
-/* A buffer could not use write-behind, so a later command of this host may
- * overtake it. */
-bool writebehind_has_late_buffers(struct writebehind *w);
-/* The same for changes that have returned early, and are being written late. */
+/* Changes that have returned early are being written late, so a later command of this host may
+ * overtake them. */
 bool writebehind_has_late_changes(struct writebehind *w);
 
 /* ---- reads; any thread ---- */
@@ -123,7 +118,7 @@ void writebehind_on_applied(struct writebehind *w);
 
 /* ---- stopping ---- */
 
-/* The queue is empty, and no stream has a buffer. Any thread. */
+/* The queue is empty. Any thread. */
 bool writebehind_is_sent(struct writebehind *w);
 /* The queue is empty, and this host has no claims. Any thread. */
 bool writebehind_has_left(struct writebehind *w);
@@ -137,13 +132,11 @@ struct writebehind_view {
     uint32_t queued;      /* changes that are not applied yet */
     uint32_t unconfirmed; /* queued changes that a majority has not confirmed */
     uint64_t queued_bytes;
-    uint64_t oldest_ns;      /* when the oldest of them was made; 0: there is none */
-    uint64_t buffered_bytes; /* of streams; a majority has not confirmed them */
-    uint32_t returned;       /* unconfirmed changes that have returned early */
-    /* When the oldest of those buffers was opened, or of those changes made; 0: there is none. */
-    uint64_t oldest_buffer_ns;
-    /* Once this change is applied, so are all of those. Zeros: there is no such change. */
-    struct barrier_position last_returned;
+    uint64_t oldest_ns;                    /* when the oldest of them was made; 0: there is none */
+    uint32_t returned;                     /* unconfirmed changes that have returned early */
+    uint64_t buffered_bytes;               /* their size */
+    uint64_t oldest_buffer_ns;             /* when the oldest of them was made; 0: there is none */
+    struct barrier_position last_returned; /* the newest of them; zeros: there is none */
     /* Since the daemon started. */
     uint64_t changes_total, bytes_total, yields_total, buffered_total, early_total, late_total;
 };

@@ -1,29 +1,21 @@
-/* Lets the calls of a mount with the option `relaxed` return before their changes are confirmed,
- * and makes snapshots and recalls wait for those changes. See docs/internals/early-changes.md. */
+/* Lets calls return before their changes are confirmed, and makes snapshots and recalls
+ * wait for those changes. See docs/internals/early-changes.md. */
 #include "node/writebehind/writebehind_internal.h"
 
 #include <sys/param.h>
-
-/* Sending a small change alone costs more processor time than executing it. */
-enum { BATCH_CHANGES = 16, BATCH_CHANGE_SIZE_MAX = 64 * 1024 };
-
-bool writebehind_may_batch(const struct writebehind *w, const struct request *r)
-{
-    return r->stream.role == STREAM_EARLY && r->size < BATCH_CHANGE_SIZE_MAX &&
-           w->claimer.queue.last % BATCH_CHANGES != 0;
-}
 
 /* The late changes of a file with an error are skipped, so such a file gets no early ones. */
 bool writebehind_return_early(struct writebehind *w, const struct request *r)
 {
     const struct barrier_position own = r->passing.barrier;
-    if (r->stream.role != STREAM_EARLY || !r->passing.is_buffered ||
+    if (r->early.role != EARLY_ALLOWED || !r->passing.is_buffered ||
         !claimer_may_return(&w->claimer, reads_may_begin(w->edges.reads), own) ||
-        streams_file_error(w->streams.table, r->stream.ino) ||
+        refusals_file_error(w->refusals, r->early.ino) ||
         write_buffer_return(w->buffer, own.number) < 0)
         return false;
     claimer_on_returned(&w->claimer, own.number);
     w->totals.early_total++;
+    w->totals.buffered_total += r->early.is_buffered;
     return true;
 }
 
@@ -39,11 +31,15 @@ void writebehind_delay_barrier(struct writebehind *w, uint64_t slot)
     if (!claimer_is_unconfirmed(&w->claimer, e->barrier) || slot < e->barrier_slot)
         e->barrier_slot = slot;
     e->barrier = (struct barrier_position){q->generation, q->returned};
+    writebehind_send_held(w);
 }
 
 /* Once the generation may be ending, its changes need decisions, and so cannot delay one. */
-uint64_t writebehind_early_ack_limit(const struct writebehind *w)
+uint64_t writebehind_ack_limit(struct writebehind *w)
 {
+    if (!writebehind_has_early(w))
+        return UINT64_MAX;
+    LOCK_UNTIL_RETURN(w);
     const struct claimer *c = &w->claimer;
     bool delays = claimer_is_unconfirmed(c, w->early.barrier) && claimer_has_generation(c) &&
                   claimer_may_read_own(c);
@@ -56,10 +52,10 @@ void writebehind_view_early(const struct writebehind *w, struct writebehind_view
     if (view->returned == 0)
         return;
     const struct claimer_queue *q = &w->claimer.queue;
-    if (view->oldest_buffer_ns == 0)
-        view->last_returned = (struct barrier_position){q->generation, q->returned};
+    uint64_t first = q->confirmed + 1;
+    view->last_returned = (struct barrier_position){q->generation, q->returned};
+    for (uint64_t number = first; number < first + view->returned; number++)
+        view->buffered_bytes += w->claimer.sizes[number % CLAIMER_QUEUE_MAX];
     /* An inherited change has no time, and counts as older than any request. */
-    uint64_t made_ns = MAX(w->made_ns[(q->confirmed + 1) % CLAIMER_QUEUE_MAX], 1);
-    if (view->oldest_buffer_ns == 0 || made_ns < view->oldest_buffer_ns)
-        view->oldest_buffer_ns = made_ns;
+    view->oldest_buffer_ns = MAX(w->made_ns[first % CLAIMER_QUEUE_MAX], 1);
 }

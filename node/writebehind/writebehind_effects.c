@@ -2,6 +2,7 @@
 #include "node/writebehind/writebehind_internal.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/clock.h"
@@ -16,7 +17,7 @@ struct sent {
     struct writebehind *writebehind;
     enum fs_op op;
     bool is_speculative;
-    uint64_t generation, number;
+    uint64_t generation, number, last;
 };
 
 static void note_result(struct writebehind *w, const struct sent *s,
@@ -30,7 +31,7 @@ static void note_result(struct writebehind *w, const struct sent *s,
     else if (s->op == FS_CLAIM)
         claimer_on_claimed(&w->claimer, outcome->offset, clock_now_ns());
     else if (s->op == FS_AHEAD || s->op == FS_YIELD)
-        claimer_on_result(&w->claimer, s->generation, s->number, outcome->error, &out);
+        claimer_on_result(&w->claimer, s->generation, s->number, s->last, outcome->error, &out);
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
 }
@@ -58,8 +59,8 @@ static void submit(struct writebehind *w, const struct fs_command *c, bool is_sp
                        .op = c->op,
                        .is_speculative = is_speculative,
                        .generation = c->term,
-                       .number = c->number};
-    s->request.is_unhurried = c->op == FS_AHEAD && w->early.is_batching;
+                       .number = c->number,
+                       .last = c->op == FS_AHEAD ? fs_ahead_last(c) : c->number};
     clients_submit(w->edges.clients, &s->request);
 }
 
@@ -68,19 +69,51 @@ void writebehind_send(struct writebehind *w, const struct fs_command *c)
     submit(w, c, false);
 }
 
+/* Submits the changes from @first to at most @last that can share a slot. Returns their number. */
+static uint32_t send_together(struct writebehind *w, uint64_t generation, uint64_t first,
+                              uint64_t last)
+{
+    struct fs_command c = {.op = FS_AHEAD, .term = generation, .number = first};
+    struct batch *b = &w->batch;
+    const void *bytes;
+    size_t size;
+    b->count = 0;
+    b->size = 0;
+    while (first < last && first + b->count <= last &&
+           write_buffer_command(w->buffer, first + b->count, &bytes, &size) == 0 &&
+           batch_add(b, bytes, size))
+        continue;
+    uint32_t count = MAX(b->count, 1);
+    void *list = nullptr;
+    if (count > 1) {
+        c.data = list = batch_encode(b);
+        size = b->size;
+        ASSERT(list);
+    } else {
+        int rc = write_buffer_command(w->buffer, first, &c.data, &size);
+        ASSERT(rc == 0);
+    }
+    c.data_size = (uint32_t)size;
+    const struct barrier_position *requested = &w->early_sync.requested;
+    if (requested->generation == generation && requested->number - first < count)
+        c.flags = FS_ASKS_SYNC;
+    writebehind_send(w, &c);
+    free(list);
+    return count;
+}
+
 static void send_changes(struct writebehind *w, const struct claimer_effect *e)
 {
-    for (uint64_t number = e->number; number <= e->last; number++) {
-        struct fs_command c = {.op = FS_AHEAD, .term = e->generation, .number = number};
-        size_t size;
-        int rc = write_buffer_command(w->buffer, number, &c.data, &size);
-        ASSERT(rc == 0);
-        c.data_size = (uint32_t)size;
-        const struct barrier_position *requested = &w->early_sync.requested;
-        if (requested->generation == e->generation && requested->number == number)
-            c.flags = FS_ASKS_SYNC;
-        writebehind_send(w, &c);
-    }
+    for (uint64_t number = e->number; number <= e->last;)
+        number += send_together(w, e->generation, number, e->last);
+}
+
+void writebehind_send_held(struct writebehind *w)
+{
+    struct claimer_effects out = {.count = 0};
+    claimer_send_held(&w->claimer, &out);
+    if (out.count > 0)
+        send_changes(w, &out.all[0]);
 }
 
 /* ---- the buffer ---- */

@@ -4,10 +4,10 @@
 #define NODE_WRITEBEHIND_INTERNAL_H
 
 #include "base/scoped_lock.h"
+#include "fs/writebehind/batch.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"
 #include "fs/writebehind/early_sync.h"
-#include "fs/writebehind/own_load.h"
 #include "fs/writebehind/synced_files.h"
 #include "fs/writebehind/tree_walk.h"
 #include "node/writebehind/writebehind.h"
@@ -22,16 +22,6 @@ struct writebehind_time {
     bool is_known;                   /* that slot was a recent one */
 };
 
-/* writebehind_streams.c */
-struct writebehind_streams {
-    struct streams *table;
-    struct pending_buffer *pending; /* the buffers of the mount option, the oldest first */
-    struct pending_buffer *cores;   /* those of core dumps, which delay no other descriptor */
-    uint64_t window;                /* the limit of the bytes in `pending` */
-    uint64_t ended_ns;              /* when a buffer last ended */
-    struct own_load load;           /* of the other requests */
-};
-
 /* writebehind_early.c */
 struct writebehind_early {
     /* A no-op in `barrier_slot` waits until the changes up to `barrier` are confirmed. */
@@ -39,8 +29,7 @@ struct writebehind_early {
     uint64_t barrier_slot;
     struct barrier_position unmounted; /* the changes up to it were made through an ended mount */
     uint64_t logged_generation, logged_ino; /* of the last refusal; refusals never overlap */
-    bool is_batching;       /* the change that is being submitted can wait for later ones */
-    bool is_late_in_flight; /* a late change, or a step of its refusal */
+    bool is_late_in_flight;                 /* a late change, or a step of its refusal */
 };
 
 struct writebehind {
@@ -71,7 +60,8 @@ struct writebehind {
     struct early_sync early_sync;
     struct synced_files synced_files;
     struct tree_walk walk;
-    struct writebehind_streams streams;
+    struct batch batch; /* used only while changes are submitted */
+    struct refusals *refusals;
     struct writebehind_early early;
     /* The last removal from the buffer, if that failed. No directory is claimed until it has
      * succeeded: in a later generation, the next daemon would count those changes as lost. */
@@ -101,6 +91,8 @@ uint64_t writebehind_next_time(struct writebehind *w);
 void writebehind_perform(struct writebehind *w, const struct claimer_effects *out);
 /* Repeats a removal that failed because the buffer was full. */
 void writebehind_retry_removal(struct writebehind *w);
+/* Submits the early changes that wait for further ones. */
+void writebehind_send_held(struct writebehind *w);
 /* Submits @c and ignores its result. */
 void writebehind_send(struct writebehind *w, const struct fs_command *c);
 /* Decodes change @number of the queue. It is valid until the buffer next changes. 0 or -errno. */
@@ -126,14 +118,11 @@ bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *vie
 
 /* Returns true if @r, which waits for its confirmation, may return now. */
 bool writebehind_return_early(struct writebehind *w, const struct request *r);
-/* The last change of the queue, which @r has just made, can be sent together with later ones. */
-bool writebehind_may_batch(const struct writebehind *w, const struct request *r);
 /* Any thread, without the lock. An unconfirmed change has returned early. */
 bool writebehind_has_early(const struct writebehind *w);
 /* A no-op is proposed for @slot. */
 void writebehind_delay_barrier(struct writebehind *w, uint64_t slot);
-/* Their part of writebehind_ack_limit() and of writebehind_view(). */
-uint64_t writebehind_early_ack_limit(const struct writebehind *w);
+/* Their part of writebehind_view(). */
 void writebehind_view_early(const struct writebehind *w, struct writebehind_view *view);
 
 /* ---- writebehind_late.c ---- */
@@ -152,39 +141,15 @@ void writebehind_on_mount_lost(struct writebehind *w);
 /* A change that is typical of a tree walk is made in @dir; 0: the change is of another kind. */
 void writebehind_follow_walk(struct writebehind *w, uint64_t dir, bool is_synchronous);
 
-/* ---- writebehind_streams.c ---- */
+/* ---- writebehind_refusals.c ---- */
 
-enum stream_verdict {
-    STREAM_CONTINUES, /* on the usual path */
-    STREAM_WAITS,     /* ask again after the next event */
-    STREAM_ENDS,      /* with the outcome in the request */
-};
-/* The first step of every request: buffers it, or keeps it behind the earlier buffers. */
-enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r);
 /* Returns true if refused data makes @r fail, which then has its outcome. */
 bool writebehind_fails(struct writebehind *w, struct request *r);
 /* Without the lock. A file that has lost its name is not reported as refused. */
 void writebehind_acknowledge_deleted(struct writebehind *w, uint64_t ino);
-/* Gives the open buffers their requests, except those of core dumps. */
-void writebehind_send_buffers(struct writebehind *w);
-/* Also sends those of core dumps that are not being filled. */
-void writebehind_tick_streams(struct writebehind *w);
-/* A no-op is proposed for @slot. */
-void writebehind_on_barrier(struct writebehind *w, uint64_t slot);
-/* @r sends a buffer whose room is reserved in the current generation. */
-bool writebehind_is_reserved(const struct writebehind *w, const struct request *r);
-/* @r sends a buffer, and an earlier one of its stream has not ended. */
-bool writebehind_has_predecessor(const struct request *r);
-/* The value for `has_streams` of the claimer. */
-bool writebehind_streams_need_claims(const struct writebehind *w);
-void writebehind_view_buffers(const struct writebehind *w, struct writebehind_view *view);
-void writebehind_free_streams(struct writebehind *w);
 
 /* ---- writebehind_requests.c ---- */
 
-enum claimer_path writebehind_choose(struct writebehind *w, const struct claimer_inodes *inodes);
-/* Executes the command @c of a buffer, or leaves its request @r to writebehind_continue(). */
-void writebehind_begin_send(struct writebehind *w, struct request *r, const struct fs_command *c);
 /* The changes from @number on are discarded: the requests that rest on them start again. */
 void writebehind_run_again(struct writebehind *w, uint64_t generation, uint64_t number);
 /* Without the lock, after an event: continues every request that need not wait any longer. */

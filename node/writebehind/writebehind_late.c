@@ -113,23 +113,23 @@ static bool is_fenced(const struct writebehind *w, uint16_t service, uint64_t in
 
 void writebehind_check_fences(struct writebehind *w)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    struct streams *table = w->streams.table;
-    uint32_t count = streams_have_errors(table) ? streams_list_refusals(table, list) : 0;
-    for (const struct stream_refusal *r = list; r < list + count; r++)
+    struct refused_file list[REFUSALS_MAX];
+    struct refusals *table = w->refusals;
+    uint32_t count = refusals_exist(table) ? refusals_list(table, list) : 0;
+    for (const struct refused_file *r = list; r < list + count; r++)
         if (r->is_fenced && !is_fenced(w, r->service, r->ino))
-            streams_on_unfenced(table, r->ino, store_applied(w->edges.store));
+            refusals_on_unfenced(table, r->ino, store_applied(w->edges.store));
 }
 
 /* EROFS comes from an exclusive quota, which itself fails every fsync while it excludes this host.
  */
-static enum stream_writer find_writer(struct late_change change, int error)
+static enum refused_writer find_writer(struct late_change change, int error)
 {
     if (change.is_unmounted || error == EROFS)
-        return STREAM_WRITER_GONE;
+        return REFUSED_WRITER_GONE;
     return error == EIO && is_fenced(change.writebehind, change.service, change.ino)
-               ? STREAM_WRITER_FENCED
-               : STREAM_WRITER_UNAWARE;
+               ? REFUSED_WRITER_FENCED
+               : REFUSED_WRITER_UNAWARE;
 }
 
 /* A refusal that cannot be recorded must not be silent, so it stops the mount. */
@@ -151,7 +151,7 @@ static bool is_new_refusal(struct late_change change)
         w->early.logged_generation == change.generation && w->early.logged_ino == change.ino;
     w->early.logged_generation = change.generation;
     w->early.logged_ino = change.ino;
-    return !is_repeated && !streams_file_error(w->streams.table, change.ino);
+    return !is_repeated && !refusals_file_error(w->refusals, change.ino);
 }
 
 static bool record_refusal(struct late_change change, int error, uint64_t slot)
@@ -163,16 +163,16 @@ static bool record_refusal(struct late_change change, int error, uint64_t slot)
                   "event=write_refused ino=%" PRIu64 " error=\"%s\" what_to_do=\"the file lacks "
                   "this host's last changes from before an outage; check it, or write it again\"",
                   change.ino, strerror(error));
-    struct stream_late_refusal refusal = {.ino = change.ino,
-                                          .slot = slot ? slot : store_applied(edges->store),
-                                          .error = error,
-                                          .is_write = change.is_write,
-                                          .writer = find_writer(change, error),
-                                          .service = change.service,
-                                          .open_slot = change.open_slot};
+    struct refusal refusal = {.ino = change.ino,
+                              .slot = slot ? slot : store_applied(edges->store),
+                              .error = error,
+                              .is_write = change.is_write,
+                              .writer = find_writer(change, error),
+                              .service = change.service,
+                              .open_slot = change.open_slot};
     if (edges->on_refused)
         refusal.open = edges->on_refused(edges->context, change.ino);
-    if (!streams_refuse_late(w->streams.table, &refusal))
+    if (!refusals_add(w->refusals, &refusal))
         return false;
     writebehind_acknowledge_deleted(w, change.ino);
     return true;
@@ -236,8 +236,7 @@ static struct request *prepare(struct writebehind *w, struct late_change *change
         .is_write = c.op == FS_WRITE,
         .is_unmounted = q->first <= extent.abandoned ||
                         (q->generation == unmounted.generation && q->first <= unmounted.number)};
-    *error =
-        q->first <= extent.abandoned ? ENOTCONN : streams_late_write_error(w->streams.table, c.ino);
+    *error = q->first <= extent.abandoned ? ENOTCONN : refusals_write_error(w->refusals, c.ino);
     c.late = (struct fs_late){q->generation, q->first, extent.open_slot};
     return *error ? NULL : new_command(*change, &c, on_written);
 }
@@ -273,7 +272,7 @@ void writebehind_on_mount_ended(struct writebehind *w)
 {
     const struct write_buffer_extent extent = write_buffer_extent(w->buffer);
     w->early.unmounted = (struct barrier_position){extent.generation, extent.returned};
-    streams_on_mount_ended(w->streams.table);
+    refusals_on_mount_ended(w->refusals);
 }
 
 static bool has_queued_lock(struct writebehind *w, const struct write_buffer_extent *extent)

@@ -58,7 +58,7 @@ static struct step wait_for(struct writebehind *w, struct request *r, enum wait_
         r->passing.list = list;
         r->passing.has_waited = true;
         request_set_wait(r, reason);
-        clients_hurry(w->edges.clients); /* @r may wait for a batch of early changes */
+        writebehind_send_held(w);
     }
     return (struct step){STEP_WAIT, 0};
 }
@@ -77,23 +77,6 @@ static bool is_refused(struct writebehind *w, const struct request *r)
            c.op != FS_LOCK_CANCEL && c.op != FS_LOCK_STANDS;
 }
 
-static void enter_load(struct writebehind *w, struct request *r)
-{
-    if (r->stream.role != STREAM_NONE || r->size < OWN_LOAD_CHANGE_MIN)
-        return;
-    r->passing.load_size = r->size;
-    own_load_add(&w->streams.load, r->size, clock_now_ns());
-}
-
-/* Without the lock. */
-static void leave_load(struct writebehind *w, const struct request *r)
-{
-    if (r->passing.load_size == 0)
-        return;
-    LOCK_UNTIL_RETURN(w);
-    own_load_remove(&w->streams.load, r->passing.load_size, clock_now_ns());
-}
-
 /* ---- write-behind ---- */
 
 static bool is_without_effect(const struct fs_outcome *outcome)
@@ -109,9 +92,9 @@ static int commit(struct writebehind *w, const struct request *r, struct fs_comm
     size_t room = r->size + 64;
     uint8_t *bytes = malloc(room);
     ASSERT(bytes);
-    if (r->stream.role == STREAM_EARLY) { /* if it becomes late, its caller may have exited */
+    if (r->early.role == EARLY_ALLOWED) { /* if it becomes late, its caller may have exited */
         c.has_service = true;
-        c.service = r->stream.service;
+        c.service = r->early.service;
     }
     size_t size = fs_ahead_encode(bytes, room, time_ns, &c);
     ASSERT(size > 0);
@@ -125,16 +108,15 @@ static int commit(struct writebehind *w, const struct request *r, struct fs_comm
         return rc;
     struct claimer_effects out = {.count = 0};
     uint64_t now_ns = clock_now_ns();
-    claimer_on_buffered(&w->claimer, (uint32_t)size, now_ns, &out);
+    bool may_hold = r->early.role == EARLY_ALLOWED && !r->passing.expects_fsync;
+    claimer_on_buffered(&w->claimer, (uint32_t)size, may_hold, now_ns, &out);
     ASSERT(w->claimer.queue.last == write_buffer_extent(w->buffer).last);
     w->made_ns[w->claimer.queue.last % CLAIMER_QUEUE_MAX] = now_ns;
     w->totals.changes_total++;
     w->totals.bytes_total += size;
     if (r->passing.expects_fsync)
         (void)writebehind_request_sync(w, claimer_barrier(&w->claimer));
-    w->early.is_batching = writebehind_may_batch(w, r);
     writebehind_perform(w, &out);
-    w->early.is_batching = false;
     return 0;
 }
 
@@ -169,6 +151,8 @@ static struct step await_confirmation(struct writebehind *w, struct request *r)
         return end_with(-EIO);
     if (claimer_is_unconfirmed(&w->claimer, r->passing.barrier) && !writebehind_return_early(w, r))
         return wait_for(w, r, WAIT_CONFIRMATION);
+    if (r->early.role == EARLY_CLOSE) /* its changes may have become late, and been refused */
+        (void)writebehind_fails(w, r);
     r->was_ahead = true;
     return end_with(0);
 }
@@ -194,7 +178,7 @@ static bool is_in_session(const struct writebehind *w, const struct request *r)
     return r->epoch == 0 || (write_buffer_epoch(w->buffer, &epoch) == 0 && epoch == r->epoch);
 }
 
-enum claimer_path writebehind_choose(struct writebehind *w, const struct claimer_inodes *inodes)
+static enum claimer_path choose(struct writebehind *w, const struct claimer_inodes *inodes)
 {
     struct reads *reads = w->edges.reads;
     enum claimer_path path = claimer_choose(&w->claimer, reads_may_begin(reads), inodes);
@@ -205,21 +189,13 @@ enum claimer_path writebehind_choose(struct writebehind *w, const struct claimer
     return reads_hold_changes(reads) ? CLAIMER_WAIT : path;
 }
 
-/* A buffer with reserved room holds returned writes, so neither a recall nor a read precedes it. */
-static enum claimer_path choose(struct writebehind *w, const struct request *r,
-                                const struct claimer_inodes *inodes)
-{
-    return writebehind_is_reserved(w, r)
-               ? claimer_choose_reserved(&w->claimer, reads_may_begin(w->edges.reads), inodes)
-               : writebehind_choose(w, inodes);
-}
-
-/* @write could be an append to an earlier end of its file. */
+/* It matters whether @write appends, because its offset is not the end of its file. */
 static bool needs_examination(struct store *on, const struct request *r,
                               const struct fs_command *write)
 {
     struct inode inode;
-    return r->append.examine && doubted_sizes_has(r->append.doubted, write->ino) &&
+    return r->append.examine &&
+           (!r->append.doubted || doubted_sizes_has(r->append.doubted, write->ino)) &&
            (inode_get(on, write->ino, &inode) < 0 || inode.attr.size != write->offset);
 }
 
@@ -228,13 +204,13 @@ static enum claimer_path try_write_behind(struct writebehind *w, struct request 
                                           const struct fs_command *c, struct dependencies *d)
 {
     struct store *on;
-    bool is_allowed = atomic_load(&w->is_allowed) || writebehind_is_reserved(w, r);
-    if (!is_allowed || atomic_load(&w->is_stopped) || !w->time.is_known || r->is_durable ||
-        !claimer_has_generation(&w->claimer) || write_buffer_begin(w->buffer, &on) < 0)
+    if (!atomic_load(&w->is_allowed) || atomic_load(&w->is_stopped) || !w->time.is_known ||
+        r->is_durable || !claimer_has_generation(&w->claimer) ||
+        write_buffer_begin(w->buffer, &on) < 0)
         return CLAIMER_SYNCHRONOUS;
     *d = dependencies_find(on, on->txn, c, write_buffer_extent(w->buffer).generation);
     enum claimer_path path =
-        d->is_claimed && is_in_session(w, r) ? choose(w, r, &d->inodes) : CLAIMER_SYNCHRONOUS;
+        d->is_claimed && is_in_session(w, r) ? choose(w, &d->inodes) : CLAIMER_SYNCHRONOUS;
     if (path == CLAIMER_WRITE_BEHIND && needs_examination(on, r, c))
         path = CLAIMER_SYNCHRONOUS;
     if (path != CLAIMER_WRITE_BEHIND) {
@@ -242,16 +218,6 @@ static enum claimer_path try_write_behind(struct writebehind *w, struct request 
         return path;
     }
     return execute(w, on, r, c) ? CLAIMER_WRITE_BEHIND : CLAIMER_SYNCHRONOUS;
-}
-
-void writebehind_begin_send(struct writebehind *w, struct request *r, const struct fs_command *c)
-{
-    struct dependencies d;
-    bool is_executed = !w->is_closed && writebehind_pass_streams(w, r) == STREAM_CONTINUES &&
-                       try_write_behind(w, r, c, &d) == CLAIMER_WRITE_BEHIND;
-    r->fetch.span.count = 0;
-    r->passing.barrier = claimer_barrier(&w->claimer);
-    (void)wait_for(w, r, is_executed ? WAIT_CONFIRMATION : WAIT_BUFFER);
 }
 
 /* ---- synchronous changes and fsync ---- */
@@ -281,6 +247,8 @@ static struct step await_barrier(struct writebehind *w, struct request *r)
         return end_with(-EIO);
     if (!claimer_is_queued(&w->claimer, r->passing.barrier))
         return pass_barrier(w, r);
+    if (r->passing.barrier.number > w->claimer.queue.sent) /* before the request for a sync */
+        writebehind_send_held(w);
     if (writebehind_awaits_chosen(w, r))
         return await_chosen(w, r);
     struct claimer_effects out = {.count = 0};
@@ -325,7 +293,6 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
     r->passing.intercept = NULL;
-    leave_load(w, r);
     r->complete(r, error, outcome);
 }
 
@@ -342,7 +309,7 @@ static void on_submitted_end(struct request *r, int error, const struct fs_outco
  * True: the latter. Behind queued changes, a synchronous write would wait for the disks twice. */
 static bool anticipate_fsync(struct writebehind *w, struct request *r, const struct fs_command *c)
 {
-    if (c->op != FS_WRITE || r->passing.has_waited || r->stream.role == STREAM_SEND ||
+    if (c->op != FS_WRITE || r->passing.has_waited ||
         !synced_files_on_write(&w->synced_files, c->ino))
         return false;
     r->passing.expects_fsync = c->data_size <= EARLY_SYNC_WRITE_MAX && writebehind_syncs_early(w);
@@ -359,15 +326,14 @@ static struct step start(struct writebehind *w, struct request *r)
         return end_with(-EIO);
     if (write_buffer_extent(w->buffer).former_node) /* it is not known yet whether any is lost */
         return wait_for(w, r, WAIT_BUFFER);
-    switch (writebehind_pass_streams(w, r)) {
-    case STREAM_WAITS:
-        return wait_for(w, r, WAIT_BUFFER);
-    case STREAM_ENDS:
+    if (writebehind_fails(w, r)) {
         r->was_ahead = true;
-        r->passing.barrier = claimer_barrier(&w->claimer);
         return end_with(0);
-    case STREAM_CONTINUES:
-        break;
+    }
+    if (r->early.role == EARLY_CLOSE) {
+        const struct claimer_queue *q = &w->claimer.queue;
+        r->passing.barrier = (struct barrier_position){q->generation, q->returned};
+        return await_confirmation(w, r);
     }
     if (!r->bytes) {
         synced_files_on_fsync(&w->synced_files, r->synced_ino);
@@ -395,8 +361,6 @@ static struct step start(struct writebehind *w, struct request *r)
     }
     if (r->fetch.span.count > 0)
         return (struct step){STEP_FETCH, 0};
-    if (writebehind_has_predecessor(r)) /* the log could reorder them, and leave a hole */
-        return wait_for(w, r, WAIT_BUFFER);
     if (!d.dir)
         d = dependencies_find_in_store(w->edges.store, &c);
     if (!r->is_durable)
@@ -408,7 +372,6 @@ static void reply(struct writebehind *w, struct request *r, int error)
 {
     const struct fs_outcome outcome = r->passing.outcome; /* complete() may free @r */
     uint64_t call = r->passing.is_buffered ? r->call : 0;
-    leave_load(w, r);
     if (call)
         (void)FAULT_STEP("answer", "ahead");
     r->complete(r, error, error ? NULL : &outcome);
@@ -452,10 +415,10 @@ static struct request *take_from(struct writebehind *w, struct request *list,
     return NULL;
 }
 
-/* Only barriers and buffers of streams can continue while no change can be buffered. */
+/* Only barriers can continue while no change can be buffered. */
 static struct step start_without_room(struct writebehind *w, struct request *r)
 {
-    return r->bytes && r->stream.role != STREAM_SEND ? (struct step){STEP_WAIT, 0} : start(w, r);
+    return r->bytes ? (struct step){STEP_WAIT, 0} : start(w, r);
 }
 
 static struct request *take_next(struct writebehind *w, struct step *step)
@@ -472,7 +435,7 @@ static struct request *take_next(struct writebehind *w, struct step *step)
     if (r || !w->waiting)
         return r;
     /* While no change at all can be buffered, each attempt would only cost a transaction. */
-    bool is_full = !w->is_closed && writebehind_choose(w, &none) == CLAIMER_WAIT;
+    bool is_full = !w->is_closed && choose(w, &none) == CLAIMER_WAIT;
     return take_from(w, w->waiting, is_full ? start_without_room : start, step);
 }
 
@@ -507,21 +470,17 @@ static struct step resume_synchronous(struct writebehind *w, struct request *r)
 void writebehind_submit(struct writebehind *w, struct request *r)
 {
     pthread_mutex_lock(&w->lock);
-    r->passing = (struct passing){.writebehind = w, .last_buffer = streams_last(w->streams.table)};
+    r->passing = (struct passing){.writebehind = w};
     struct passing *p = &r->passing;
     struct step step;
-    enter_load(w, r);
     if (r->call && clients_has_heir(w->edges.clients, r->call)) {
         step = resume_synchronous(w, r);
     } else {
         p->is_buffered = write_buffer_find_outcome(w->buffer, r->call, &p->outcome, &p->barrier);
         step = p->is_buffered ? await_confirmation(w, r) : start(w, r);
     }
-    bool may_have_late_buffer = step.kind == STEP_WAIT && (w->streams.pending || w->streams.cores);
     pthread_mutex_unlock(&w->lock);
     perform_step(w, r, step);
-    if (may_have_late_buffer)
-        writebehind_continue(w);
 }
 
 void writebehind_on_fetched(struct writebehind *w, struct request *r)

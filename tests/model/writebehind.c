@@ -611,7 +611,7 @@ Test(stream, a_refused_buffer_ends_the_later_ones_and_fails_the_close)
     cr_expect_eq(s->error, ESTALE);
     sim_restart(SIM_KILL);
     cr_expect_eq(sim_stream_call(0, false)->error, ESTALE);
-    cr_expect_eq(streams_file_error(writebehind_streams(sim.writebehind), s->ino), 0,
+    cr_expect_eq(refusals_file_error(writebehind_refusals(sim.writebehind), s->ino), 0,
                  "a deleted file is not reported");
     sim_finish();
 }
@@ -620,7 +620,7 @@ Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
 {
     const struct sim_stream *s = buffered_write(0);
     sim_restart(SIM_POWER_CUT); /* the simulation keeps the memory of the streams */
-    cr_expect_eq(streams_file_error(writebehind_streams(sim.writebehind), s->ino), ENOTCONN);
+    cr_expect_eq(refusals_file_error(writebehind_refusals(sim.writebehind), s->ino), ENOTCONN);
     sim_finish();
     cr_expect_eq(s->passed, 0);
 }
@@ -657,7 +657,7 @@ static void overtake(enum sim_kind kind)
 
 static int file_error(void)
 {
-    return streams_file_error(writebehind_streams(sim.writebehind), sim.files[0]);
+    return refusals_file_error(writebehind_refusals(sim.writebehind), sim.files[0]);
 }
 
 Test(early, a_rename_waits_for_the_buffers)
@@ -869,9 +869,9 @@ Test(early, a_host_that_rejoins_records_the_loss_of_its_early_changes)
 
 Test(early, a_refusal_that_cannot_be_recorded_stops_the_mount)
 {
-    struct streams *streams = writebehind_streams(sim.writebehind);
-    for (uint64_t i = 0; i < STREAM_ENTRIES_MAX; i++)
-        cr_assert(streams_refuse_late(streams, UINT32_MAX + i, 0, EIO, 1, false));
+    struct refusals *refusals = writebehind_refusals(sim.writebehind);
+    for (uint64_t i = 0; i < REFUSALS_MAX; i++)
+        cr_assert(refusals_add(streams, UINT32_MAX + i, 0, EIO, 1, false));
     struct sim_call *c = early_change(SIM_OVERWRITE), *fsync = call(SIM_FSYNC);
     sim.drops_early = true;
     overtake(SIM_OVERWRITE);

@@ -50,7 +50,7 @@ struct local_backend {
     int fuse_fd;
     struct store *store;
     struct inode_refs *inodes;
-    struct streams *streams;
+    struct refusals *refusals;
     struct exchange *exchange; /* it has no other hosts */
     struct inode_reports reports;
     struct operations operations;
@@ -670,7 +670,7 @@ struct frontend_config local_backend_frontend_config(struct local_backend *b, in
     return (struct frontend_config){
         .store = b->store,
         .inodes = b->inodes,
-        .streams = b->streams,
+        .refusals = b->refusals,
         .exchange = b->exchange,
         .operations = &b->operations,
         .node_id = LOCAL_NODE,
@@ -777,7 +777,7 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
     check(store_open(b->state_dir, &b->store, error, sizeof(error)), b->state_dir);
     b->slot = store_applied(b->store);
     b->inodes = inode_refs_new();
-    b->streams = streams_new(NULL);
+    b->refusals = refusals_new(NULL);
     b->exchange = exchange_new(1, clock_now_ns(), do_nothing, NULL);
     ASSERT(b->inodes);
     b->reports =
@@ -841,7 +841,7 @@ void local_backend_stop(struct local_backend *b)
     queue_deinit(&b->reads);
     store_close(b->store);
     inode_refs_free(b->inodes);
-    streams_free(b->streams);
+    refusals_free(b->refusals);
     exchange_free(b->exchange);
     pthread_cond_destroy(&b->changed);
     pthread_mutex_destroy(&b->apply_lock);

@@ -17,19 +17,16 @@ uint64_t file_use_known_slot(struct frontend *f)
     return has_resumed(f) ? open_files_known_slot(f->open_files) : 0;
 }
 
-/* A buffer outlives its descriptor if the program is killed during close(). */
 bool file_use_is_writing(struct frontend *f, uint64_t ino)
 {
-    struct streams *streams = f->config.streams;
     return open_files_have(f->open_files, ino, USE_WRITE) ||
-           streams_have(streams, ino, streams_first(streams)) ||
            (open_files_are_incomplete(f->open_files) &&
             inode_refs_is_supposed(f->config.inodes, ino));
 }
 
 uint64_t file_use_version(struct frontend *f)
 {
-    return open_files_version(f->open_files) + streams_first(f->config.streams) + has_resumed(f);
+    return open_files_version(f->open_files) + has_resumed(f);
 }
 
 /* The kernel grants leases and NFS delegations without a request to the daemon. */

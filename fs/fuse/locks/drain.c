@@ -99,8 +99,7 @@ static bool has_earlier_call(struct frontend *f, const struct drain *d)
 {
     struct store_reader *reader = begin_read(f, d);
     pthread_mutex_lock(&f->calls.lock);
-    bool has = f->calls.abandoned > 0 || streams_first(f->config.streams) <= d->last_buffer ||
-               calls_are_unconfirmed(f, d->last_returned);
+    bool has = f->calls.abandoned > 0 || calls_are_unconfirmed(f, d->last_returned);
     for (const struct call *c = f->calls.waiting; !has && c && c->since_ns <= d->written_ns;
          c = c->next)
         has = covers_call(d, reader, c);
@@ -121,7 +120,6 @@ static void advance(struct frontend *f, uint64_t index)
     if (d->phase == DRAIN_WRITEBACK && atomic_load(&d->steps) == 0) {
         d->phase = DRAIN_CALLS;
         d->written_ns = clock_now_ns();
-        d->last_buffer = streams_last(f->config.streams);
         d->last_returned = calls_last_returned(f);
     }
     if (d->phase == DRAIN_CALLS && !has_earlier_call(f, d))

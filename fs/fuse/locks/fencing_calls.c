@@ -29,7 +29,8 @@ static const struct service *service_of_user(const struct frontend *f, pid_t thr
     struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
     uint64_t now_ns = clock_now_ns();
     if (known->handle != handle || known->thread != thread ||
-        (f->config.is_relaxed && now_ns >= known->since_ns + SERVICE_KNOWN_NS))
+        ((f->config.is_relaxed || f->config.is_buffered) &&
+         now_ns >= known->since_ns + SERVICE_KNOWN_NS))
         *known = (struct locking_thread){handle, thread, now_ns, service_of_thread(thread)};
     return &known->service;
 }

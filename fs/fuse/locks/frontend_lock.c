@@ -15,7 +15,7 @@
 #include "fs/fuse/settle.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
-#include "fs/fuse/buffered.h"
+#include "fs/fuse/ops/early.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -313,7 +313,6 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct locked_fence fence = locked_look(f->locked, ino, lock->handle);
-    stream_files_exclude(&f->stream_files, ino);
     if (database_guard_refuses_lock(f, ino, lock)) {
         fuse_reply_err(fuse, EIO);
         return;
@@ -392,7 +391,6 @@ static void encode_unlock(struct call *c, enum fs_op op, uint64_t ino, const str
     c->op = op;
     c->is_certain = true;
     c->is_close = op == FS_LOCK_LEAVE;
-    c->u.lock.last_buffer = streams_last(c->frontend->config.streams);
     c->u.lock.last_returned = calls_last_returned(c->frontend);
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
@@ -479,7 +477,7 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     if (may_be_held)
         unlock(fuse, FS_LOCK_LEAVE, ino, &lock, true);
     else
-        buffered_on_flush(fuse, ino, file->fh);
+        early_on_flush(fuse, ino, file->fh);
 }
 
 static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)

@@ -220,14 +220,12 @@ static void read_by_chunks(const struct look *view, struct base_range range, con
     }
 }
 
-/* The table is read last, because it gets the bases of a change before the store loses them. The
- * view does not show the writes in a buffer of the option `buffered`. */
+/* The table is read last, because it gets the bases of a change before the store loses them. */
 static void read_bases(struct frontend *f, struct base_range range, const uint8_t *pages,
                        uint8_t *base)
 {
-    struct streams *streams = f->config.streams;
     struct look view;
-    if (streams_have(streams, range.ino, streams_first(streams)) || !open_view(f, &view)) {
+    if (!open_view(f, &view)) {
         invert(pages, range.to - range.from, base);
     } else {
         if (!read_stored(&view, range, base))

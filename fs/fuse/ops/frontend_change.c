@@ -13,14 +13,13 @@
 #include "base/clock.h"
 #include "fs/fuse/access_times.h"
 #include "fs/fuse/locks/database_guard.h"
-#include "fs/fuse/ops/relaxed.h"
+#include "fs/fuse/ops/early.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/held_changes.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/buffered.h"
 #include "fs/fuse/ops/changed_bytes.h"
 #include "fs/fuse/direct_request.h"
 #include "fs/fuse/locks/fencing.h"
@@ -239,16 +238,15 @@ static bool error_reaches_writer(fuse_req_t fuse, size_t size)
            caller_writes_exactly(fuse_req_ctx(fuse)->pid, size);
 }
 
-static struct request_stream classify(fuse_req_t fuse, const struct fs_command *command,
+static struct request_early classify(fuse_req_t fuse, const struct fs_command *command,
                                       int open_flags, bool is_durable)
 {
-    struct request_stream stream = buffered_classify(fuse, command, open_flags);
+    struct request_early early = call_descriptor(command->ino, command->through);
     enum change_pages pages = pages_changed_by(command);
-    relaxed_note_name(fuse_req_userdata(fuse), command);
-    if (!is_durable && (pages == CHANGE_WRITES_DIRECT || pages == CHANGE_WRITES_CACHED ||
-                        pages == CHANGE_SETS_ATTRIBUTES))
-        relaxed_classify(fuse, command, &stream);
-    return stream;
+    early_note_name(fuse_req_userdata(fuse), command);
+    if (!is_durable && fs_command_can_be_late(command) && pages != CHANGE_WRITES_BACK)
+        early_classify(fuse, command, open_flags, &early);
+    return early;
 }
 
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
@@ -267,7 +265,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     bool is_durable =
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
-    const struct request_stream stream = classify(fuse, command, open_flags, is_durable);
+    const struct request_early early = classify(fuse, command, open_flags, is_durable);
     uint64_t epoch = 0, handle = command->through;
     if (could_execute_twice(f) ||
         (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle)))) {
@@ -294,9 +292,9 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.call = call_number(f);
     c->request.patient = true;
     c->request.epoch = epoch;
-    c->request.stream = stream;
-    if (epoch && stream.role == STREAM_EARLY) /* a late change would outlast that session */
-        c->request.stream.role = STREAM_NONE;
+    c->request.early = early;
+    if (epoch && early.role == EARLY_ALLOWED) /* a late change would outlast that session */
+        c->request.early.role = EARLY_NEVER;
     c->u.change.answer = answer;
     c->u.change.begin = change_begin;
     c->u.change.ino = command->ino;
@@ -377,18 +375,17 @@ static void answer_create(struct call *c, const struct fs_outcome *outcome)
 static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
 {
     if (c->u.change.pages == CHANGE_TRUNCATES && outcome->attr.size == 0)
-        buffered_on_emptied(c->frontend, outcome->attr.ino);
+        (void)refusals_acknowledge(c->frontend->config.refusals, outcome->attr.ino, UINT64_MAX);
     if (c->u.change.pages == CHANGE_TRUNCATES)
         refused_pages_on_truncate(c->frontend, outcome->attr.ino, c->fence.handle,
                                   outcome->attr.size);
     reply_setattr(c->fuse, &outcome->attr);
 }
 
-static void answer_write(struct call *c, const struct fs_outcome *outcome)
+static void answer_write(struct call *c, const struct fs_outcome *)
 {
     if (c->u.change.pages == CHANGE_WRITES_DIRECT)
         rollback_on_written(c->u.change.ino, c->caller);
-    stream_files_on_reply(&c->frontend->stream_files, outcome->attr.ino, clock_now_ns());
     fuse_reply_write(c->fuse, c->u.change.size);
 }
 
@@ -551,11 +548,6 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     ASSERT(size <= WRITE_SIZE_MAX); /* max_write */
     if (file->lock_owner)
         rollback_on_write(ino, fuse_req_ctx(fuse)->pid);
-    if (worker_self()->asked.is_repeat &&
-        streams_have_call(f->config.streams, file->fh, call_number(f))) {
-        fuse_reply_write(fuse, size);
-        return;
-    }
     if (could_execute_twice(f) && !error_reaches_writer(fuse, size))
         f->config.backend.abandon(f->config.backend.context);
     if (file->lock_owner == 0 && !file->writepage)

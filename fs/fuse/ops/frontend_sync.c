@@ -32,7 +32,6 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
 {
     struct frontend *f = fuse_req_userdata(fuse);
     (void)datasync;
-    stream_files_exclude(&f->stream_files, ino);
     if (locked_look(f->locked, ino, file->fh).is_lost || exclusive_refuses(f, ino)) {
         fuse_reply_err(fuse, EIO);
         return;
@@ -45,7 +44,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
         .what = "fsync", .ino = ino, .offset = pages_unsynced(f->caches.pages, ino)};
     c->request.complete = sync_complete;
     c->request.synced_ino = ino;
-    c->request.stream = call_descriptor(ino, file->fh);
+    c->request.early = call_descriptor(ino, file->fh);
     if (call_wait(c) && !sqlite_frames_delay(c))
         f->config.backend.sync(f->config.backend.context, &c->request);
 }

@@ -124,8 +124,6 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
         op.look = read_usage;
     else
         op.overdue = OVERDUE_STALE_FOR_MOUNT_POINT;
-    if (op.look == xattr_read_value) /* the kernel sends one before each cached write */
-        op.first_buffer = UINT64_MAX;
     if (strncmp(name, "system.", 7) == 0 && !acl_is_name(name))
         fuse_reply_err(fuse, EOPNOTSUPP);
     else if (strcmp(name, "paxfs.pid_lock") == 0)

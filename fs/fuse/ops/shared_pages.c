@@ -195,7 +195,6 @@ static void repeat_fill(struct call *c, const struct fs_outcome *none)
     (void)none;
     struct read_op *op = &c->u.read;
     op->overlap_serial = overlaps_serial(&c->frontend->caches.overlaps);
-    op->first_buffer = streams_first(c->frontend->config.streams);
     op->has_slots = op->has_fetched = false;
     if (call_claim(c))
         read_op_serve_later(op);

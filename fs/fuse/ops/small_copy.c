@@ -53,7 +53,6 @@ void *small_copy_as_write(const struct frontend *f, struct fs_command *command)
     uint8_t *bytes = NULL;
     uint32_t size = 0;
     if (!f->config.layer || command->from_ino == command->ino ||
-        streams_have(f->config.streams, command->from_ino, streams_first(f->config.streams)) ||
         !backend->read_may_begin(backend->context) || look_begin(look) < 0)
         return NULL;
     if (is_claimed_here(f, look->both, command->ino) &&

@@ -71,7 +71,6 @@ static void frontend_free(struct frontend *f)
     access_times_deinit(f);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
-    stream_files_deinit(&f->stream_files);
     uring_guard_deinit(&f->uring_guard);
     open_files_free(f->open_files);
     page_bases_free(f->caches.bases);
@@ -285,7 +284,6 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->caches.names = kcache_new();
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
-    stream_files_init(&f->stream_files, config->is_buffered);
     uring_guard_init(&f->uring_guard);
     f->open_files = open_files_new(config->open_files, config->resumes);
     overlaps_init(&f->caches.overlaps, config->resumes);

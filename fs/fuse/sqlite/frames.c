@@ -59,7 +59,7 @@ static uint64_t handle_of(const struct call *c)
 {
     if (c->op)
         return c->fence.handle;
-    return c->is_sync ? c->request.stream.handle : c->u.read.through;
+    return c->is_sync ? c->request.early.handle : c->u.read.through;
 }
 
 void frames_answer_collected(struct call *c)

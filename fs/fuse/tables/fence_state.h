@@ -61,7 +61,6 @@ struct drain {
     uint64_t dir;           /* of the quota; 0 for the end of fences */
     uint64_t began_ns;
     uint64_t written_ns;    /* the calls that began before this time must end first */
-    uint64_t last_buffer;   /* and the buffers of streams up to this one */
     uint64_t last_returned; /* and these early changes */
 };
 

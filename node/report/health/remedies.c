@@ -217,6 +217,8 @@ const char *remedy_refusal_cause(int error)
         return "another host has changed or deleted the file meanwhile";
     case ENOTCONN:
         return "the mount ended before the changes could be sent";
+    case ECANCELED:
+        return "the previous version could not send them before the upgrade";
     case EIO:
         return "Input/output error, as after a fence or a broken lock";
     case EROFS:

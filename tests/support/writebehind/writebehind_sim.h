@@ -68,7 +68,7 @@ struct sim_call {
 
     /* With sim_is_relaxed. */
     bool is_resent;
-    bool is_marked;         /* as STREAM_EARLY, when it was last executed in the write buffer */
+    bool is_marked;         /* as EARLY_ALLOWED, when it was last executed in the write buffer */
     uint64_t executed_slot; /* that the store had then */
     uint64_t queued_in;     /* the generation of that execution */
     uint64_t passed;        /* the event at which it got its `slot` */
@@ -239,7 +239,7 @@ void sim_calls_check_end(void);
 
 /* ---- buffered writes (writebehind_sim_streams.c); not with sim_forget() or a light member ---- */
 
-extern struct streams_memory sim_streams_memory;
+extern struct refusals_memory sim_streams_memory;
 /* Writes to a stream or closes a copy of its descriptor, unless its last call has not returned. */
 struct sim_stream *sim_stream_call(size_t index, bool closes);
 void sim_streams_resend(void);
@@ -274,7 +274,7 @@ bool sim_early_on_reply(struct sim_call *call, const struct fs_outcome *outcome)
 void sim_early_check_read(const struct sim_call *call, const struct sim_contents *found);
 /* Marks the early changes that the loss of @generation includes, and returns their number. */
 uint64_t sim_early_on_loss(uint64_t generation);
-struct stream_descriptors sim_early_on_refused(void *context, uint64_t ino);
+struct refused_descriptors sim_early_on_refused(void *context, uint64_t ino);
 bool sim_early_is_database(void *context, uint64_t ino);
 
 #endif

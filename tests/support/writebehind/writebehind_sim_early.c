@@ -13,7 +13,7 @@
 #include <errno.h>
 
 #include "fs/store/records/state.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 
 #define FOR_EACH_CALL(c)                                                                           \
     for (struct sim_call * (c) = sim.calls + 1; (c) <= sim.calls + sim.call_count; (c)++)
@@ -57,7 +57,7 @@ static void on_executed(struct request *r, const struct touched *touched)
     (void)touched;
     if (sim.is_dead)
         return;
-    c->is_marked = r->stream.role == STREAM_EARLY;
+    c->is_marked = r->early.role == EARLY_ALLOWED;
     c->executed_slot = sim.own.slot;
     c->queued_in = e.generation;
     sim.queue[(e.last + 1) % CLAIMER_QUEUE_MAX] = c->id;
@@ -70,20 +70,21 @@ void sim_early_prepare(struct sim_call *c)
     if (c->kind == SIM_LINK || c->kind == SIM_RENAME)
         return;
     bool may_be_early = c->kind != SIM_DURABLE && c->kind != SIM_FSYNC && !c->is_resent;
-    r->stream = (struct request_stream){.role = may_be_early ? STREAM_EARLY : STREAM_NONE,
-                                        .handle = handle_of(c->dir),
-                                        .ino = sim.files[c->dir],
-                                        .service = service_of(c)};
+    r->early = (struct request_early){.role = may_be_early ? EARLY_ALLOWED : EARLY_NEVER,
+                                      .handle = handle_of(c->dir),
+                                      .ino = sim.files[c->dir],
+                                      .service = service_of(c)};
 }
 
 /* ---- refusals ---- */
 
-struct stream_descriptors sim_early_on_refused(void *context, uint64_t ino)
+struct refused_descriptors sim_early_on_refused(void *context, uint64_t ino)
 {
     (void)context;
     if (!sim_dies())
         sim.file_events[dir_of(ino)].refused = ++sim.events;
-    return (struct stream_descriptors){.last_handle = handle_of(dir_of(ino)), .has_writable = true};
+    return (struct refused_descriptors){.last_handle = handle_of(dir_of(ino)),
+                                        .has_writable = true};
 }
 
 bool sim_early_is_database(void *context, uint64_t ino)
@@ -95,14 +96,14 @@ bool sim_early_is_database(void *context, uint64_t ino)
 
 void sim_early_reopen(int dir, bool acknowledges)
 {
-    struct streams *streams = writebehind_streams(sim.writebehind);
+    struct refusals *refusals = writebehind_refusals(sim.writebehind);
     struct writebehind_view view;
     writebehind_view(sim.writebehind, &view);
-    if (view.returned > 0 || !streams_file_error(streams, sim.files[dir]))
+    if (view.returned > 0 || !refusals_file_error(streams, sim.files[dir]))
         return;
-    streams_on_file_closed(streams, sim.files[dir]);
+    refusals_on_file_closed(streams, sim.files[dir]);
     sim.file_events[dir].reopened = ++sim.events;
-    if (acknowledges && streams_acknowledge(streams, sim.files[dir], UINT64_MAX))
+    if (acknowledges && refusals_acknowledge(streams, sim.files[dir], UINT64_MAX))
         sim.file_events[dir].acknowledged = sim.events;
 }
 
@@ -236,7 +237,7 @@ bool sim_early_on_reply(struct sim_call *c, const struct fs_outcome *outcome)
         sim.seen.resent_late++;
         return true;
     }
-    if (c->slot || c->request.stream.role != STREAM_EARLY)
+    if (c->slot || c->request.early.role != EARLY_ALLOWED)
         return false;
     sim_check(sim.has_lease || c->was_forgotten, "a change returns early without a lease");
     c->returned = outcome->offset;

@@ -277,7 +277,7 @@ static void start(bool keeps_mount, bool keeps_session)
     const struct writebehind_edges edges = {.store = sim.own.store,
                                             .clients = &clients,
                                             .reads = &reads,
-                                            .streams = &sim_streams_memory,
+                                            .refusals = &sim_streams_memory,
                                             .passed_command = passed_command,
                                             .record_loss = sim_calls_on_loss,
                                             .on_stopped = ignore,
@@ -299,7 +299,6 @@ static void start(bool keeps_mount, bool keeps_session)
     reads_claim_as(&reads, sim.node, may_read_own, sim.writebehind);
     if (!clients_keep(&clients, &kept, keeps_session))
         send_command(clients_session_open(&clients));
-    writebehind_inherit_streams(sim.writebehind, keeps_mount);
     writebehind_allow(sim.writebehind, true);
     is_resent = !keeps_mount;
     if (!keeps_mount) {
@@ -375,7 +374,7 @@ void sim_init(uint64_t seed)
 void sim_init_with(uint64_t seed, unsigned store_flags)
 {
     memset(&sim, 0, sizeof sim);
-    memset(&sim_streams_memory, 0, offsetof(struct streams_memory, data));
+    memset(&sim_streams_memory, 0, sizeof sim_streams_memory);
     sim.seed = seed;
     sim.now_ns = 1000 * NS_PER_S;
     sim.first_open = 1;

@@ -6,26 +6,18 @@
 
 #include "base/assert.h"
 
-struct streams_memory sim_streams_memory;
+struct refusals_memory sim_streams_memory;
 
-/* A command of the simulated log is small, so only the start of each buffer is used. */
-static void copy_memory(struct streams_memory *to, const struct streams_memory *from)
-{
-    memcpy(to, from, offsetof(struct streams_memory, data));
-    for (size_t i = 0; i < STREAM_BUFFERS_MAX; i++)
-        memcpy(to->data[i], from->data[i], sizeof sim.sent->bytes);
-}
-
-static struct streams_memory memory_at_death;
+static struct refusals_memory memory_at_death;
 
 void sim_streams_on_death(void)
 {
-    copy_memory(&memory_at_death, &sim_streams_memory);
+    memory_at_death = sim_streams_memory;
 }
 
 void sim_streams_on_stopped(void)
 {
-    copy_memory(&sim_streams_memory, &memory_at_death);
+    sim_streams_memory = memory_at_death;
     for (struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++) {
         free(request_bytes_take(&s->request));
         s->is_resent = s->is_busy;
@@ -81,14 +73,14 @@ static void on_complete(struct request *r, int error, const struct fs_outcome *o
         sim_streams_check(s->earlier);
 }
 
-static void submit(struct sim_stream *s, enum stream_role role)
+static void submit(struct sim_stream *s, enum early_role role)
 {
     uint8_t byte = (uint8_t)s->returned;
     const struct fs_command c = {
         .op = FS_WRITE, .ino = s->ino, .offset = s->returned, .data = &byte, .data_size = 1};
     s->request = (struct request){.complete = on_complete, .patient = true};
-    s->request.stream =
-        (struct request_stream){.role = s->closes ? STREAM_FLUSH : role, .handle = s->ino};
+    s->request.early =
+        (struct request_early){.role = s->closes ? EARLY_CLOSE : role, .handle = s->ino};
     if (!s->closes) {
         s->request.call = s->call;
         int rc = request_encode(&s->request, &c);
@@ -107,7 +99,7 @@ struct sim_stream *sim_stream_call(size_t index, bool closes)
     s->call = 2 * (SIM_CALLS_MAX + ++sim.events);
     sim_streams_note(s->earlier);
     s->earlier[index] = s->returned;
-    submit(s, s->is_core ? STREAM_CORE_WRITE : STREAM_WRITE);
+    submit(s, EARLY_ALLOWED);
     return s;
 }
 
@@ -117,9 +109,6 @@ void sim_streams_resend(void)
         if (!s->is_resent)
             continue;
         s->is_resent = false;
-        if (streams_have_call(writebehind_streams(sim.writebehind), s->ino, s->call))
-            on_complete(&s->request, 0, &(struct fs_outcome){.error = 0});
-        else
-            submit(s, STREAM_NONE);
+        submit(s, EARLY_NEVER);
     }
 }

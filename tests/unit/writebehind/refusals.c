@@ -1,25 +1,25 @@
-/* Tests of fs/writebehind/streams.h. */
+/* Tests of fs/writebehind/refusals.h. */
 #include <criterion/criterion.h>
 #include <string.h>
 
 #include "consensus/state/fences.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 
 enum { INO = 7, HANDLE = 100 };
 
-static struct streams_memory memory;
-static struct streams *streams;
+static struct refusals_memory memory;
+static struct refusals *refusals;
 static struct request request;
 
 static void start(void)
 {
-    streams = streams_new(&memory);
-    request.stream = (struct request_stream){.role = STREAM_WRITE, .handle = HANDLE, .service = 5};
+    streams = refusals_new(&memory);
+    request.early = (struct request_early){.role = STREAM_WRITE, .handle = HANDLE, .service = 5};
 }
 
 static void stop(void)
 {
-    streams_free(streams);
+    refusals_free(streams);
 }
 
 static void restart(void)
@@ -33,7 +33,7 @@ TestSuite(streams, .init = start, .fini = stop);
 static const struct fs_command *write_at(uint64_t offset, const char *text)
 {
     static struct fs_command c;
-    c = (struct fs_command){.op = FS_WRITE, .ino = INO + request.stream.handle - HANDLE};
+    c = (struct fs_command){.op = FS_WRITE, .ino = INO + request.early.handle - HANDLE};
     c.offset = offset;
     c.data = text;
     c.data_size = (uint32_t)strlen(text);
@@ -69,13 +69,13 @@ Test(streams, only_a_contiguous_write_of_the_same_caller_continues_a_buffer)
     cr_expect_eq(streams_growth(b, &request, write_at(13, "de")), 2);
     cr_expect_eq(streams_growth(b, &request, write_at(12, "de")), UINT64_MAX);
     cr_expect_eq(streams_growth(b, &request, write_at(14, "de")), UINT64_MAX);
-    request.stream.service++;
+    request.early.service++;
     cr_expect_eq(streams_growth(b, &request, write_at(13, "de")), UINT64_MAX);
 }
 
 Test(streams, a_short_hole_of_a_core_dump_is_filled_with_zeros_and_a_long_one_stays)
 {
-    request.stream.role = STREAM_CORE_WRITE;
+    request.early.role = STREAM_CORE_WRITE;
     streams_end(streams, open_with(write_at(0, "old data")), 0, 1);
     struct stream_buffer *b = open_with(write_at(8, "a"));
     cr_expect_eq(streams_growth(b, &request, write_at(11, "b")), 3);
@@ -117,7 +117,7 @@ Test(streams, a_read_finds_a_buffer_that_has_ended_since_the_read_arrived)
     streams_end(streams, b, 0, 1);
     cr_expect(streams_have(streams, INO, first));
     cr_expect_not(streams_have(streams, INO, streams_first(streams)));
-    while (++request.stream.handle <= HANDLE + STREAM_ENTRIES_MAX)
+    while (++request.early.handle <= HANDLE + REFUSALS_MAX)
         streams_end(streams, open_with(write_at(0, "a")), 0, 1);
     cr_expect(streams_have(streams, INO, first), "even if its entry was reused");
 }
@@ -127,152 +127,152 @@ Test(streams, an_error_lasts_until_it_is_acknowledged_and_its_descriptor_is_clos
     streams_end(streams, open_with(write_at(0, "a")), EDQUOT, 50);
     streams_end(streams, open_with(write_at(1, "b")), EIO, 51);
     restart();
-    cr_expect_eq(streams_acknowledge(streams, INO, 49), 0, "a replayed truncation");
-    cr_expect_eq(streams_acknowledge(streams, INO + 1, 60), 0);
-    cr_expect_eq(streams_file_error(streams, INO), EDQUOT);
-    cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
-    cr_expect_eq(streams_file_error(streams, INO), 0);
+    cr_expect_eq(refusals_acknowledge(streams, INO, 49), 0, "a replayed truncation");
+    cr_expect_eq(refusals_acknowledge(streams, INO + 1, 60), 0);
+    cr_expect_eq(refusals_file_error(streams, INO), EDQUOT);
+    cr_expect_eq(refusals_acknowledge(streams, INO, 60), 1);
+    cr_expect_eq(refusals_file_error(streams, INO), 0);
     cr_expect_eq(streams_handle_error(streams, HANDLE), EDQUOT);
     streams_on_release(streams, HANDLE);
-    cr_expect_not(streams_have_errors(streams));
+    cr_expect_not(refusals_exist(streams));
 }
 
 Test(streams, no_error_is_forgotten_to_make_room)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    for (; request.stream.handle < HANDLE + STREAM_ENTRIES_MAX; request.stream.handle++)
+    struct refused_file list[REFUSALS_MAX];
+    for (; request.early.handle < HANDLE + REFUSALS_MAX; request.early.handle++)
         streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
-    streams_on_mount_ended(streams);
+    refusals_on_mount_ended(streams);
     cr_expect_null(open_with(write_at(0, "a")));
-    cr_expect_eq(streams_list_refusals(streams, list), STREAM_ENTRIES_MAX);
+    cr_expect_eq(refusals_list(streams, list), REFUSALS_MAX);
 }
 
 Test(streams, a_failed_core_dump_fails_only_its_descriptor)
 {
-    request.stream.role = STREAM_CORE_WRITE;
+    request.early.role = STREAM_CORE_WRITE;
     streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
     cr_expect_eq(streams_handle_error(streams, HANDLE), ENOSPC);
     cr_expect_eq(streams_handle_error(streams, HANDLE + 1), 0);
-    cr_expect_eq(streams_list_refusals(streams, (struct stream_refusal[STREAM_ENTRIES_MAX]){0}), 0);
+    cr_expect_eq(refusals_list(streams, (struct refused_file[REFUSALS_MAX]){0}), 0);
 }
 
 enum { SERVICE = 7 };
 
 /* The descriptors up to HANDLE are older than the refusal, and the outage began after slot 40. */
-static struct stream_late_refusal refusal_of(uint64_t ino, enum stream_writer writer, uint64_t slot)
+static struct refusal refusal_of(uint64_t ino, enum refused_writer writer, uint64_t slot)
 {
-    return (struct stream_late_refusal){.ino = ino,
-                                        .slot = slot,
-                                        .error = EIO,
-                                        .writer = writer,
-                                        .service = SERVICE,
-                                        .open.last_handle = HANDLE,
-                                        .open_slot = 40};
+    return (struct refusal){.ino = ino,
+                            .slot = slot,
+                            .error = EIO,
+                            .writer = writer,
+                            .service = SERVICE,
+                            .open.last_handle = HANDLE,
+                            .open_slot = 40};
 }
 
-static bool refuse(uint64_t ino, enum stream_writer writer, uint64_t slot)
+static bool refuse(uint64_t ino, enum refused_writer writer, uint64_t slot)
 {
-    const struct stream_late_refusal refusal = refusal_of(ino, writer, slot);
-    return streams_refuse_late(streams, &refusal);
+    const struct refusal refusal = refusal_of(ino, writer, slot);
+    return refusals_add(streams, &refusal);
 }
 
-static struct stream_refusal only_refusal(void)
+static struct refused_file only_refusal(void)
 {
-    struct stream_refusal list[STREAM_ENTRIES_MAX];
-    cr_assert_eq(streams_list_refusals(streams, list), 1);
+    struct refused_file list[REFUSALS_MAX];
+    cr_assert_eq(refusals_list(streams, list), 1);
     return list[0];
 }
 
 Test(streams, a_refused_late_change_fails_the_descriptors_that_were_open_for_writing)
 {
-    struct stream_late_refusal refusal = refusal_of(INO, STREAM_WRITER_UNAWARE, 50);
+    struct refusal refusal = refusal_of(INO, REFUSED_WRITER_UNAWARE, 50);
     refusal.error = ESTALE;
     refusal.open.has_writable = true;
-    cr_assert(streams_refuse_late(streams, &refusal));
+    cr_assert(refusals_add(streams, &refusal));
     restart();
-    cr_expect_eq(streams_file_error(streams, INO), ESTALE);
-    cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
-    cr_expect_eq(streams_descriptor_error(streams, INO, HANDLE), ESTALE);
-    cr_expect_eq(streams_descriptor_error(streams, INO, HANDLE + 1), 0, "it was opened later");
-    cr_expect_eq(streams_descriptor_error(streams, 0, HANDLE), 0, "it is read-only");
-    cr_expect_eq(streams_descriptor_error(streams, INO + 1, HANDLE), 0);
-    streams_on_file_closed(streams, INO);
-    cr_expect_not(streams_have_errors(streams));
+    cr_expect_eq(refusals_file_error(streams, INO), ESTALE);
+    cr_expect_eq(refusals_acknowledge(streams, INO, 60), 1);
+    cr_expect_eq(refusals_descriptor_error(streams, INO, HANDLE), ESTALE);
+    cr_expect_eq(refusals_descriptor_error(streams, INO, HANDLE + 1), 0, "it was opened later");
+    cr_expect_eq(refusals_descriptor_error(streams, 0, HANDLE), 0, "it is read-only");
+    cr_expect_eq(refusals_descriptor_error(streams, INO + 1, HANDLE), 0);
+    refusals_on_file_closed(streams, INO);
+    cr_expect_not(refusals_exist(streams));
 }
 
 Test(streams, the_refused_late_changes_of_a_file_share_one_entry)
 {
-    for (uint64_t ino = INO; ino < INO + STREAM_ENTRIES_MAX; ino++)
-        cr_assert(refuse(ino, STREAM_WRITER_UNAWARE, 30));
-    cr_expect(refuse(INO, STREAM_WRITER_UNAWARE, 51));
-    cr_expect_not(refuse(INO + STREAM_ENTRIES_MAX, STREAM_WRITER_UNAWARE, 51));
+    for (uint64_t ino = INO; ino < INO + REFUSALS_MAX; ino++)
+        cr_assert(refuse(ino, REFUSED_WRITER_UNAWARE, 30));
+    cr_expect(refuse(INO, REFUSED_WRITER_UNAWARE, 51));
+    cr_expect_not(refuse(INO + REFUSALS_MAX, REFUSED_WRITER_UNAWARE, 51));
 }
 
 Test(streams, a_full_table_forgets_the_oldest_refusals_of_earlier_outages_whose_writers_are_gone)
 {
-    struct stream_late_refusal still_open = refusal_of(INO, STREAM_WRITER_GONE, 10);
+    struct refusal still_open = refusal_of(INO, REFUSED_WRITER_GONE, 10);
     still_open.open.has_writable = true;
-    cr_assert(streams_refuse_late(streams, &still_open));
-    cr_assert(refuse(INO + 1, STREAM_WRITER_FENCED, 10));
-    cr_assert(refuse(INO + 2, STREAM_WRITER_GONE, 30));
-    cr_assert(refuse(INO + 3, STREAM_WRITER_GONE, 20));
+    cr_assert(refusals_add(streams, &still_open));
+    cr_assert(refuse(INO + 1, REFUSED_WRITER_FENCED, 10));
+    cr_assert(refuse(INO + 2, REFUSED_WRITER_GONE, 30));
+    cr_assert(refuse(INO + 3, REFUSED_WRITER_GONE, 20));
     uint64_t ino = INO + 4;
-    while (ino < INO + STREAM_ENTRIES_MAX)
-        cr_assert(refuse(ino++, STREAM_WRITER_GONE, 50));
+    while (ino < INO + REFUSALS_MAX)
+        cr_assert(refuse(ino++, REFUSED_WRITER_GONE, 50));
 
-    cr_expect(refuse(ino++, STREAM_WRITER_GONE, 51));
-    cr_expect_eq(streams_file_error(streams, INO + 3), 0);
-    cr_expect_eq(streams_file_error(streams, INO + 2), EIO);
-    cr_expect(refuse(ino++, STREAM_WRITER_GONE, 52));
-    cr_expect_eq(streams_file_error(streams, INO + 2), 0);
-    cr_expect_not(refuse(ino, STREAM_WRITER_GONE, 53));
+    cr_expect(refuse(ino++, REFUSED_WRITER_GONE, 51));
+    cr_expect_eq(refusals_file_error(streams, INO + 3), 0);
+    cr_expect_eq(refusals_file_error(streams, INO + 2), EIO);
+    cr_expect(refuse(ino++, REFUSED_WRITER_GONE, 52));
+    cr_expect_eq(refusals_file_error(streams, INO + 2), 0);
+    cr_expect_not(refuse(ino, REFUSED_WRITER_GONE, 53));
 }
 
 Test(streams, a_refusal_by_a_fence_fails_the_sync_of_a_later_descriptor_until_the_fence_ends)
 {
-    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 50));
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
+    cr_assert(refuse(INO, REFUSED_WRITER_FENCED, 50));
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE + 1), EIO);
     restart();
-    streams_on_unfenced(streams, INO, 49);
-    streams_on_unfenced(streams, INO + 1, 60);
+    refusals_on_unfenced(streams, INO, 49);
+    refusals_on_unfenced(streams, INO + 1, 60);
     cr_expect(only_refusal().is_fenced);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
-    streams_on_unfenced(streams, INO, 60);
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE + 1), EIO);
+    refusals_on_unfenced(streams, INO, 60);
     cr_expect_not(only_refusal().is_fenced);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), 0);
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), EIO, "it is older");
-    cr_expect_eq(streams_file_error(streams, INO), EIO);
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE + 1), 0);
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE), EIO, "it is older");
+    cr_expect_eq(refusals_file_error(streams, INO), EIO);
 }
 
 Test(streams, a_file_with_refusals_of_two_services_awaits_the_end_of_every_fence)
 {
-    struct stream_late_refusal other = refusal_of(INO, STREAM_WRITER_FENCED, 52);
+    struct refusal other = refusal_of(INO, REFUSED_WRITER_FENCED, 52);
     other.service = SERVICE + 1;
-    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 50));
-    cr_assert(refuse(INO, STREAM_WRITER_FENCED, 51));
+    cr_assert(refuse(INO, REFUSED_WRITER_FENCED, 50));
+    cr_assert(refuse(INO, REFUSED_WRITER_FENCED, 51));
     cr_expect_eq(only_refusal().service, SERVICE);
-    cr_assert(streams_refuse_late(streams, &other));
+    cr_assert(refusals_add(streams, &other));
     cr_expect_eq(only_refusal().service, SERVICE_ANY);
 }
 
 Test(streams, a_fence_does_not_end_the_error_of_a_refusal_with_another_cause)
 {
-    const enum stream_writer writers[] = {STREAM_WRITER_FENCED, STREAM_WRITER_UNAWARE};
+    const enum refused_writer writers[] = {REFUSED_WRITER_FENCED, REFUSED_WRITER_UNAWARE};
     for (size_t i = 0; i < 2; i++) {
         cr_assert(refuse(INO + i, writers[i], 50));
         cr_assert(refuse(INO + i, writers[1 - i], 51));
-        streams_on_unfenced(streams, INO + i, 60);
-        cr_expect_eq(streams_fsync_error(streams, INO + i, HANDLE + 1), EIO);
+        refusals_on_unfenced(streams, INO + i, 60);
+        cr_expect_eq(refusals_fsync_error(streams, INO + i, HANDLE + 1), EIO);
     }
 }
 
 Test(streams, a_refusal_fails_no_sync_of_the_next_mount_and_is_still_reported)
 {
-    cr_assert(refuse(INO, STREAM_WRITER_UNAWARE, 50));
-    streams_on_mount_ended(streams);
+    cr_assert(refuse(INO, REFUSED_WRITER_UNAWARE, 50));
+    refusals_on_mount_ended(streams);
     restart();
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE), 0);
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE), 0);
     cr_expect_eq(only_refusal().error, EIO);
-    cr_assert(refuse(INO, STREAM_WRITER_UNAWARE, 70));
-    cr_expect_eq(streams_fsync_error(streams, INO, HANDLE + 1), EIO);
+    cr_assert(refuse(INO, REFUSED_WRITER_UNAWARE, 70));
+    cr_expect_eq(refusals_fsync_error(streams, INO, HANDLE + 1), EIO);
 }
