@@ -505,7 +505,7 @@ static struct sim_stream *buffered_write(size_t index)
     return s;
 }
 
-static void send_buffers(void)
+static void send_held(void)
 {
     sim_tick(NS_PER_MS);
     sim_loop();
@@ -518,31 +518,71 @@ static void finish_streams(void)
         sim_check(!s->is_busy && !s->error && s->passed == s->returned, "a stream is incomplete");
 }
 
-Test(stream, two_streams_do_not_flush_each_other_and_the_next_tick_sends_both)
+Test(stream, the_next_tick_sends_the_writes_of_two_files_in_one_command)
 {
     for (size_t i = 0; i < 20; i++)
         buffered_write(i % 2);
-    send_buffers();
-    cr_expect_eq(sim.sent_count, 2);
+    sim_loop();
+    cr_expect_eq(sim.sent_count, 0);
+    send_held();
+    cr_expect_eq(sim.sent_count, 1);
     finish_streams();
+    cr_expect_eq(sim.seen.joined, 18);
 }
 
-Test(stream, a_core_dump_delays_only_its_own_close)
+Test(stream, a_close_sends_the_writes_and_waits_until_they_are_confirmed)
 {
-    sim.streams[0].is_core = true;
-    const struct sim_stream *s = buffered_write(0);
-    returned_change();
-    sim_settle();
-    cr_expect_eq(s->passed, 0, "the buffer is still being filled");
-    sim_stream_call(0, true);
+    buffered_write(0);
+    buffered_write(0);
+    const struct sim_stream *s = sim_stream_call(0, true);
+    sim_loop();
+    cr_assert(s->is_busy && sim.sent_count == 1);
+    pass_all();
+    cr_expect_not(s->is_busy);
+    cr_expect_not(sim_stream_call(0, true)->is_busy, "another close has nothing to wait for");
     finish_streams();
 }
 
-Test(stream, a_no_op_is_acknowledged_only_when_the_earlier_buffers_are_confirmed)
+Test(stream, a_close_waits_for_late_writes_even_across_a_restart)
+{
+    buffered_write(0);
+    const struct sim_stream *s = sim_stream_call(0, true);
+    sim_propose_end();
+    apply_proposed();
+    cr_expect(s->is_busy);
+    sim_restart(SIM_KILL);
+    sim_resend();
+    cr_expect(s->is_busy);
+    finish_streams();
+    cr_expect_eq(sim.seen.late_streamed, 1);
+}
+
+Test(stream, a_batch_that_overtakes_its_predecessor_is_sent_again_with_all_its_changes)
+{
+    for (int i = 1; i <= 6; i++) {
+        buffered_write(0);
+        if (i % 3 == 0)
+            send_held();
+    }
+    const struct sim_stream *s = sim_stream_call(0, true);
+    sim_propose(1, false);
+    pass_all();
+    cr_expect(s->is_busy && s->passed == 3);
+    apply_proposed();
+    sim_loop();
+    pass_all();
+    cr_assert_eq(s->passed, 6);
+    cr_expect_not(s->is_busy);
+    finish_streams();
+    cr_expect_eq(sim.seen.resent_batches, 1);
+}
+
+Test(stream, a_no_op_sends_the_earlier_writes_and_is_acknowledged_only_when_they_are_confirmed)
 {
     buffered_write(0);
     sim_propose_other(&(struct fs_command){.op = FS_FORGET});
     sim_loop();
+    cr_expect_eq(sim.sent_count, 1);
     cr_expect_eq(writebehind_ack_limit(sim.writebehind), sim.proposed - 1);
     buffered_write(0);
     pass_all();
@@ -550,7 +590,7 @@ Test(stream, a_no_op_is_acknowledged_only_when_the_earlier_buffers_are_confirmed
     finish_streams();
 }
 
-Test(stream, a_recall_sends_the_buffers_without_a_tick)
+Test(stream, a_recall_sends_the_held_writes_without_a_tick)
 {
     const struct sim_stream *s = buffered_write(0);
     sim_propose_other(&(struct fs_command){
@@ -561,7 +601,7 @@ Test(stream, a_recall_sends_the_buffers_without_a_tick)
     finish_streams();
 }
 
-/* No time passes, so only the call can have sent the buffer. */
+/* No time passes, so only the call can have sent the write. */
 static void check_barrier(enum sim_kind kind)
 {
     const struct sim_stream *s = buffered_write(0);
@@ -576,12 +616,22 @@ static void check_barrier(enum sim_kind kind)
     finish_streams();
 }
 
-Test(stream, fsync_waits_for_the_buffers)
+Test(stream, fsync_waits_for_the_held_writes)
 {
     check_barrier(SIM_FSYNC);
 }
 
-Test(stream, a_full_cluster_accepts_a_buffer_whose_room_is_reserved)
+Test(stream, a_synchronous_change_waits_for_the_held_writes)
+{
+    check_barrier(SIM_DURABLE);
+}
+
+Test(stream, a_change_of_another_file_waits_for_the_held_writes)
+{
+    check_barrier(SIM_APPEND);
+}
+
+Test(stream, a_full_cluster_accepts_a_write_that_has_returned)
 {
     buffered_write(0);
     sim_propose_other(&(struct fs_command){.op = FS_SET_CAPACITY, .capacity = 1});
@@ -590,10 +640,10 @@ Test(stream, a_full_cluster_accepts_a_buffer_whose_room_is_reserved)
     finish_streams();
 }
 
-Test(stream, a_refused_buffer_ends_the_later_ones_and_fails_the_close)
+Test(stream, a_refused_write_ends_the_later_ones_and_fails_the_close)
 {
     struct sim_stream *s = buffered_write(0);
-    send_buffers();
+    send_held();
     buffered_write(0);
     sim_propose_expiry();
     sim_propose_other(&(struct fs_command){
@@ -614,15 +664,6 @@ Test(stream, a_refused_buffer_ends_the_later_ones_and_fails_the_close)
     cr_expect_eq(refusals_file_error(writebehind_refusals(sim.writebehind), s->ino), 0,
                  "a deleted file is not reported");
     sim_finish();
-}
-
-Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
-{
-    const struct sim_stream *s = buffered_write(0);
-    sim_restart(SIM_POWER_CUT); /* the simulation keeps the memory of the streams */
-    cr_expect_eq(refusals_file_error(writebehind_refusals(sim.writebehind), s->ino), ENOTCONN);
-    sim_finish();
-    cr_expect_eq(s->passed, 0);
 }
 
 /* ---- early changes ---- */
@@ -660,7 +701,7 @@ static int file_error(void)
     return refusals_file_error(writebehind_refusals(sim.writebehind), sim.files[0]);
 }
 
-Test(early, a_rename_waits_for_the_buffers)
+Test(early, a_rename_waits_for_the_held_writes)
 {
     check_barrier(SIM_RENAME);
 }
@@ -675,17 +716,37 @@ Test(early, a_change_returns_at_once_and_a_read_shows_it)
     finish_with(read);
 }
 
-Test(early, small_changes_wake_the_loop_only_for_a_batch_or_a_waiting_call)
+Test(early, held_changes_are_sent_together_once_there_are_enough)
 {
-    sim.seen.wakes = 0;
-    for (int i = 0; i < 20; i++)
-        cr_assert(sim_call(SIM_APPEND, 0)->ended);
-    cr_expect_eq(sim.seen.wakes, 1);
+    for (uint64_t i = 0; i < CLAIMER_HELD_MAX; i++) {
+        cr_assert_eq(sim.sent_count, 0);
+        early_change(i % 4 == 3 ? SIM_TOUCH : SIM_APPEND);
+    }
+    cr_expect_eq(sim.sent_count, 1);
+    sim_finish();
+    cr_expect(sim.seen.batches == 1 && sim.seen.joined > 0);
+}
+
+Test(early, a_change_that_cannot_return_early_is_not_held)
+{
     call(SIM_LINK);
-    sim.seen.wakes = 0;
-    struct sim_call *behind = sim_call(SIM_APPEND, 0);
-    cr_expect(!behind->ended && sim.seen.wakes == 1);
+    struct sim_call *behind = call(SIM_APPEND);
+    cr_expect(!behind->ended && sim.sent_count == 2);
     finish_with(behind);
+}
+
+Test(early, a_write_that_an_fsync_will_follow_takes_the_held_changes_along)
+{
+    for (int i = 0; i < 3; i++) {
+        early_change(SIM_TOUCH);
+        early_change(SIM_APPEND);
+        cr_expect_eq(sim.sent_count, i == 2);
+        struct sim_call *fsync = call(SIM_FSYNC);
+        cr_expect_eq(sim.sent_count, i < 2 ? 2 : 1, "only the first two need a no-op");
+        choose_all();
+        cr_expect(fsync->ended);
+    }
+    sim_finish();
 }
 
 Test(early, a_change_waits_behind_one_that_cannot_be_early)
@@ -741,6 +802,7 @@ Test(early, a_no_op_is_acknowledged_only_when_the_earlier_changes_are_confirmed)
 {
     early_change(SIM_APPEND);
     sim_propose_other(&(struct fs_command){.op = FS_FORGET});
+    sim_loop();
     cr_expect_eq(writebehind_ack_limit(sim.writebehind), sim.proposed - 1);
     pass_all();
     struct sim_call *later = early_change(SIM_APPEND);
@@ -860,7 +922,6 @@ Test(early, no_change_is_written_late_behind_a_lost_one)
 Test(early, a_host_that_rejoins_records_the_loss_of_its_early_changes)
 {
     struct sim_call *c = early_change(SIM_APPEND);
-    sim.sent_count = 0;
     sim.drops_early = true;
     sim_restart(SIM_REJOIN);
     sim_finish();
@@ -886,7 +947,8 @@ enum { STEPS = 4000, HISTORIES = 4, CALLERS = 6 };
 static struct prng prng;
 static struct {
     uint64_t slots_at_current_level, rises;
-    uint64_t early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
+    uint64_t early, errors, held_reads, resent, losses, early_syncs, fetches;
+    uint64_t batches, joined, resent_batches, late_streamed;
     uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
     uint64_t overtaken, abandoned, skipped_behind, failed_calls;
 } reached;
@@ -1027,7 +1089,10 @@ static void count_situations(void)
     reached.losses += sim.seen.losses;
     reached.early_syncs += sim.seen.early_syncs;
     reached.fetches += sim.seen.fetches;
-    reached.merged += sim.seen.merged;
+    reached.batches += sim.seen.batches;
+    reached.joined += sim.seen.joined;
+    reached.resent_batches += sim.seen.resent_batches;
+    reached.late_streamed += sim.seen.late_streamed;
 }
 
 static void run(uint64_t index, bool forgets, bool is_light)
@@ -1055,7 +1120,6 @@ static void step_streams(void)
 static void run_streams(uint64_t index)
 {
     begin_history(index, 0);
-    sim.streams[1].is_core = index % 2 == 0;
     for (int i = 0; i < STEPS; i++) {
         step_streams();
         if (chance(3))
@@ -1121,7 +1185,10 @@ static void run_all_streams(void)
     if (count_histories() < HISTORIES)
         return;
     expect_levels();
-    EXPECT_REACHED(merged, 101);
+    EXPECT_REACHED(batches, 101);
+    EXPECT_REACHED(joined, 101);
+    EXPECT_REACHED(resent_batches, 2);
+    EXPECT_REACHED(late_streamed, 20);
     cr_expect(reached_all());
 }
 
@@ -1134,7 +1201,7 @@ Test(random, claims_of_files_lose_nothing)
 {
     sim_claims_files = true;
     run_all(true);
-    run_all_streams(); /* which requires merged writes, and therefore claims */
+    run_all_streams(); /* which requires joined writes, and therefore claims */
     run(0, false, true);
 }
 
@@ -1227,7 +1294,7 @@ static bool has_early_changes(void)
 /* Restarts are more frequent while changes are late. */
 static void step_relaxed_faults(void)
 {
-    if (sim.is_dead || !writebehind_has_late_buffers(sim.writebehind))
+    if (sim.is_dead || !writebehind_has_late_changes(sim.writebehind))
         step_faults();
     else if (chance(150))
         restart(chance(3) ? SIM_STOP : SIM_KILL);
@@ -1273,6 +1340,8 @@ Test(random, early_changes_are_applied_once_and_in_order_or_are_refused)
     EXPECT_REACHED(slots_at_current_level, 1000);
     EXPECT_REACHED(early_returns, 500);
     EXPECT_REACHED(early_reads, 100);
+    EXPECT_REACHED(batches, 50);
+    EXPECT_REACHED(joined, 10);
     EXPECT_REACHED(late, 200);
     EXPECT_REACHED(moved_appends, 15);
     EXPECT_REACHED(resent_late, 2);

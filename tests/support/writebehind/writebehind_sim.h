@@ -12,6 +12,7 @@
  *     chosen, and may reply before it has applied the slot.
  *   - A loss is recorded exactly if sim_forget() took a confirmed change away; all calls then fail.
  *   - The data of a stream is applied once and in order, and no later call or yield overtakes it.
+ *     Its close succeeds only after the reference has that data.
  *
  * With the mount option `relaxed`, writebehind_sim_early.c has the exceptions and further checks.
  *
@@ -31,6 +32,7 @@ enum {
     SIM_CALLS_MAX = 8192,
     SIM_SLOTS_MAX = 32768,
     SIM_SENT_MAX = 2048,
+    SIM_ID_SIZE = 8, /* the bytes that a call writes */
 };
 
 enum sim_kind {
@@ -50,6 +52,7 @@ struct sim_call {
     enum sim_kind kind;
     int dir;
     char name[24];
+    uint64_t offset;       /* of an append, as the kernel assumes it */
     uint64_t mount;        /* through which it was made; 0: by the other host */
     uint64_t began, ended; /* in the order of all such events; 0: not yet */
     int error;             /* as a positive errno */
@@ -77,12 +80,13 @@ struct sim_call {
     int refusal; /* of its late change */
 };
 
+/* A descriptor that the mount option `buffered` covers. */
 struct sim_stream {
     struct request request;
     uint64_t ino, call;
-    uint64_t returned, passed, before_crash; /* bytes */
-    uint64_t earlier[SIM_STREAMS];           /* the returned bytes when its call began */
-    bool is_core, is_busy, closes, is_resent;
+    uint64_t returned, passed;     /* bytes */
+    uint64_t earlier[SIM_STREAMS]; /* the returned bytes when its call began */
+    bool is_busy, closes, is_resent;
     int error; /* of its last call */
 };
 
@@ -96,18 +100,20 @@ struct sim_command {
     uint64_t node, epoch, sequence, low;
     uint64_t daemon; /* that submitted it; 0: none of this host */
     uint32_t size;
-    uint8_t bytes[256];
+    const uint8_t *bytes; /* from sim_keep() */
 };
 
 struct sim {
     uint64_t seed, now_ns, events;
     uint64_t dirs[SIM_DIRS], files[SIM_DIRS];
+    uint64_t appended[SIM_DIRS]; /* the size that the host's kernel assumes for each file */
 
     /* The log. decided <= reference.slot (passed) <= proposed. */
     struct sim_command sent[SIM_SENT_MAX]; /* not proposed yet */
     uint32_t sent_count;
     struct sim_command slots[SIM_SLOTS_MAX];
     uint64_t decided, proposed, other_sequence;
+    uint64_t overtaking, overtaking_in; /* the first change of the last batch that came too early */
     uint64_t ever_proposed; /* the highest slot that any leader has used */
     struct ballot ballot;
     struct store_fixture reference;
@@ -131,10 +137,10 @@ struct sim {
     uint64_t queue[CLAIMER_QUEUE_MAX]; /* the ID of change n, at n % CLAIMER_QUEUE_MAX */
 
     struct {
-        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
+        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches;
         uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
         uint64_t overtaken, abandoned, skipped_behind, failed_calls;
-        uint64_t wakes; /* of the loop, for a command */
+        uint64_t batches, joined, resent_batches, late_streamed;
     } seen;
 };
 
@@ -180,6 +186,8 @@ void sim_forget(void);
 /* The host's generation in the reference; NULL: none is open. */
 const struct host_term *sim_generation(void);
 struct command sim_command_of(const struct sim_command *s);
+/* Returns a copy of @bytes that lasts until the next sim_init(). */
+const uint8_t *sim_keep(const void *bytes, size_t size);
 void sim_send(const struct sim_command *s);
 
 /* ---- the host (writebehind_sim_host.c) ---- */
@@ -239,7 +247,6 @@ void sim_calls_check_end(void);
 
 /* ---- buffered writes (writebehind_sim_streams.c); not with sim_forget() or a light member ---- */
 
-extern struct refusals_memory sim_streams_memory;
 /* Writes to a stream or closes a copy of its descriptor, unless its last call has not returned. */
 struct sim_stream *sim_stream_call(size_t index, bool closes);
 void sim_streams_resend(void);
@@ -249,7 +256,6 @@ void sim_streams_check(const uint64_t sizes[SIM_STREAMS]);
 /* Returns false if @c is not the write of a stream. */
 bool sim_streams_on_applied(const struct fs_command *c);
 void sim_streams_on_yield(void);
-void sim_streams_on_death(void);
 void sim_streams_on_stopped(void);
 
 /* ---- early changes (writebehind_sim_early.c); only with sim_is_relaxed ---- */

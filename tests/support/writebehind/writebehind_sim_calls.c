@@ -75,11 +75,22 @@ struct sim_call *sim_call_of(const struct fs_command *c)
     return &sim.calls[c->data_size ? id_in(c) : c->uid];
 }
 
+/* Further appends may have shared its slot. */
+static uint64_t offset_in_reference(const struct sim_call *c)
+{
+    static uint8_t bytes[SIM_CALLS_MAX * SIM_ID_SIZE];
+    uint64_t end = store_fixture_read(&sim.reference, sim.files[c->dir], bytes, sizeof bytes);
+    while (end > 0 && id_in(&(struct fs_command){.data = bytes + end - SIM_ID_SIZE}) != c->id)
+        end -= SIM_ID_SIZE;
+    sim_check(end > 0, "a file lacks an append that was applied");
+    return end - SIM_ID_SIZE;
+}
+
 static uint64_t result_in_reference(const struct sim_call *c)
 {
     if (c->kind == SIM_LINK)
         return link_in_reference(c);
-    return c->kind <= SIM_DURABLE ? size_in_reference(c) - 8 : 0;
+    return c->kind <= SIM_DURABLE ? offset_in_reference(c) : 0;
 }
 
 void sim_calls_on_applied(const struct fs_command *command, uint64_t generation)
@@ -330,6 +341,7 @@ static struct fs_command command_of(const struct sim_call *c)
     } else {
         command.op = FS_WRITE;
         command.ino = sim.files[c->dir];
+        command.offset = c->offset;
         command.flags = c->kind == SIM_OVERWRITE ? 0 : FS_WRITE_APPEND;
     }
     return command;
@@ -375,6 +387,10 @@ struct sim_call *sim_call(enum sim_kind kind, int dir)
     c->mount = sim.mount;
     c->began_stopped = is_stopped();
     c->size_before = size_in_reference(c);
+    if (kind <= SIM_DURABLE) {
+        c->offset = sim.appended[dir];
+        sim.appended[dir] += SIM_ID_SIZE;
+    }
     sim_streams_note(c->streamed);
     submit(c);
     return c;

@@ -28,9 +28,10 @@ static uint64_t handle_of(int dir)
     return 1 + sim.file_events[dir].reopened;
 }
 
+/* Only the writes of one service are joined. */
 static uint16_t service_of(const struct sim_call *c)
 {
-    return (uint16_t)(1 + c->id % 100);
+    return (uint16_t)(1 + c->id / 8 % 100);
 }
 
 static bool is_skipped(const struct sim_call *c)
@@ -99,11 +100,11 @@ void sim_early_reopen(int dir, bool acknowledges)
     struct refusals *refusals = writebehind_refusals(sim.writebehind);
     struct writebehind_view view;
     writebehind_view(sim.writebehind, &view);
-    if (view.returned > 0 || !refusals_file_error(streams, sim.files[dir]))
+    if (view.returned > 0 || !refusals_file_error(refusals, sim.files[dir]))
         return;
-    refusals_on_file_closed(streams, sim.files[dir]);
+    refusals_on_file_closed(refusals, sim.files[dir]);
     sim.file_events[dir].reopened = ++sim.events;
-    if (acknowledges && refusals_acknowledge(streams, sim.files[dir], UINT64_MAX))
+    if (acknowledges && refusals_acknowledge(refusals, sim.files[dir], UINT64_MAX))
         sim.file_events[dir].acknowledged = sim.events;
 }
 
@@ -257,7 +258,7 @@ static bool is_due(const struct sim_call *c, const struct sim_call *read)
 
 static bool precedes(const struct sim_call *a, const struct sim_call *b)
 {
-    return a->slot ? !b->slot || a->slot < b->slot : has_returned_before(a, b);
+    return a->slot ? !b->slot || a->passed < b->passed : has_returned_before(a, b);
 }
 
 /* The file shows @id, where changes of @kind replace each other. */

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "fs/store/claims.h"
 #include "fs/store/read/light_query.h"
+#include "fs/writebehind/refusals.h"
 
 enum { BATCH_MAX = 64, SETTLE_ROUNDS = 4 };
 
@@ -22,6 +23,7 @@ static struct clients clients;
 static struct reads reads;
 static struct pending *pending;
 static struct takeover_session kept, kept_at_death;
+static struct refusals_memory refusals, refusals_at_death;
 static int memory = -1, memory_at_death = -1;
 static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER; /* held while the readers must wait */
 static bool is_resent;
@@ -82,7 +84,7 @@ bool sim_dies(void)
         return sim.is_dead;
     memory_at_death = copy_memory();
     memcpy(&kept_at_death, &kept, sizeof kept);
-    sim_streams_on_death();
+    refusals_at_death = refusals;
     sim.is_dead = true;
     return true;
 }
@@ -101,9 +103,8 @@ bool sim_is_inherited(const struct sim_call *call)
 
 static void send_command(struct command *c)
 {
-    struct sim_command s = {c->node, c->epoch, c->sequence, c->low, sim.daemon, c->size, {0}};
-    ASSERT(c->size <= sizeof s.bytes);
-    memcpy(s.bytes, c->bytes, c->size);
+    struct sim_command s = {c->node, c->epoch, c->sequence, c->low, sim.daemon, c->size, nullptr};
+    s.bytes = sim_keep(c->bytes, c->size);
     if (!sim.is_dead)
         sim_send(&s);
     command_unref(c);
@@ -240,12 +241,6 @@ static void ignore(void *context)
     (void)context;
 }
 
-static void count_wake(void *context)
-{
-    (void)context;
-    sim.seen.wakes++;
-}
-
 static bool may_read_own(void *context)
 {
     return writebehind_may_read_own(context);
@@ -277,7 +272,7 @@ static void start(bool keeps_mount, bool keeps_session)
     const struct writebehind_edges edges = {.store = sim.own.store,
                                             .clients = &clients,
                                             .reads = &reads,
-                                            .refusals = &sim_streams_memory,
+                                            .refusals = &refusals,
                                             .passed_command = passed_command,
                                             .record_loss = sim_calls_on_loss,
                                             .on_stopped = ignore,
@@ -291,7 +286,7 @@ static void start(bool keeps_mount, bool keeps_session)
     pending = pending_new();
     pending_applied(pending, announced);
     pending_tell(pending, on_pending, NULL);
-    clients_init(&clients, sim.node, ++sim.daemon, count_wake, NULL);
+    clients_init(&clients, sim.node, ++sim.daemon, ignore, NULL);
     int rc = reads_init(&reads, sim.own.store, pending, ignore, NULL);
     if (rc == 0)
         rc = writebehind_new(&edges, sim.node, memory, &sim.writebehind);
@@ -312,7 +307,7 @@ static void stop(enum sim_restart how)
 {
     if (!sim.is_dead) {
         memcpy(&kept_at_death, &kept, sizeof kept);
-        sim_streams_on_death();
+        refusals_at_death = refusals;
     }
     if (!sim.is_dead && how != SIM_STOP)
         memory_at_death = copy_memory();
@@ -332,6 +327,7 @@ static void stop(enum sim_restart how)
     memory = memory_at_death;
     memory_at_death = -1;
     memcpy(&kept, &kept_at_death, sizeof kept);
+    refusals = refusals_at_death;
     sim_streams_on_stopped();
     sim.is_dead = false;
 }
@@ -374,7 +370,7 @@ void sim_init(uint64_t seed)
 void sim_init_with(uint64_t seed, unsigned store_flags)
 {
     memset(&sim, 0, sizeof sim);
-    memset(&sim_streams_memory, 0, sizeof sim_streams_memory);
+    refusals = (struct refusals_memory){};
     sim.seed = seed;
     sim.now_ns = 1000 * NS_PER_S;
     sim.first_open = 1;

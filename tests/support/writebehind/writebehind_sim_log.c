@@ -10,11 +10,15 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
+#include "fs/writebehind/batch.h"
 #include "tests/support/seed.h"
 
 enum { CHECKPOINT_SLOTS = 100 };
 
 struct sim sim;
+
+static uint8_t kept[16 * MIB];
+static size_t kept_size;
 
 void sim_check(bool condition, const char *what)
 {
@@ -59,6 +63,7 @@ static void begin_store(struct store_fixture *f, unsigned flags)
 
 void sim_log_init(unsigned store_flags)
 {
+    kept_size = 0;
     begin_store(&sim.own, store_flags);
     begin_store(&sim.reference, 0);
     sim.decided = sim.proposed = sim.reference.slot;
@@ -83,6 +88,13 @@ const struct host_term *sim_generation(void)
 }
 
 /* ---- proposals ---- */
+
+const uint8_t *sim_keep(const void *bytes, size_t size)
+{
+    sim_check(size <= sizeof kept - kept_size, "the host never stops submitting commands");
+    kept_size += size;
+    return memcpy(kept + kept_size - size, bytes, size);
+}
 
 void sim_send(const struct sim_command *s)
 {
@@ -110,10 +122,12 @@ void sim_propose(uint32_t index, bool keeps)
 
 void sim_propose_other(const struct fs_command *c)
 {
+    uint8_t bytes[256];
     struct sim_command s = {.node = SIM_OTHER, .epoch = 1, .sequence = ++sim.other_sequence};
     s.low = s.sequence;
-    s.size = (uint32_t)fs_command_encode(c, s.bytes, sizeof s.bytes);
+    s.size = (uint32_t)fs_command_encode(c, bytes, sizeof bytes);
     ASSERT(s.size > 0);
+    s.bytes = sim_keep(bytes, s.size);
     propose(&s);
 }
 
@@ -165,10 +179,60 @@ static bool is_change_of_call(enum fs_op op)
     return op == FS_WRITE || op == FS_SYMLINK || op == FS_SETATTR || op == FS_RENAME;
 }
 
+/* Gives the data that the write @last has taken back to the previous change of its file. */
+static void undo_join(struct fs_command *first, struct fs_command *last)
+{
+    bool is_call = last->ino == sim.files[0] || last->ino == sim.files[1];
+    uint32_t own = is_call ? SIM_ID_SIZE : 1;
+    sim_check(last->data_size >= own, "a write loses its data");
+    if (last->data_size == own)
+        return;
+    struct fs_command *earlier = nullptr;
+    for (struct fs_command *c = first; c < last; c++)
+        earlier = c->ino == last->ino ? c : earlier;
+    sim_check(earlier && earlier->op == FS_WRITE && earlier->data_size == 0,
+              "a write takes data that is not that of the previous change of its file");
+    earlier->offset = last->offset;
+    earlier->data = last->data;
+    earlier->data_size = last->data_size - own;
+    last->offset += earlier->data_size;
+    last->data = (const uint8_t *)last->data + earlier->data_size;
+    last->data_size = own;
+    sim.seen.joined++;
+}
+
+static void on_changes_applied(const struct fs_command *ahead)
+{
+    static struct fs_command changes[BATCH_CHANGES_MAX];
+    size_t count = 0;
+    uint64_t time_ns;
+    for (struct cursor list = cursor_of(ahead->data, ahead->data_size); list.left > 0; count++) {
+        ASSERT(count < BATCH_CHANGES_MAX);
+        int rc = fs_ahead_take(&list, &time_ns, &changes[count]);
+        ASSERT(rc == 0);
+    }
+    for (size_t i = count; i > 0; i--)
+        if (changes[i - 1].op == FS_WRITE)
+            undo_join(changes, &changes[i - 1]);
+    for (size_t i = 0; i < count; i++)
+        sim_calls_on_applied(&changes[i], ahead->term);
+}
+
+static void count_batch(const struct fs_command *ahead, int error)
+{
+    if (error == EAGAIN) {
+        sim.overtaking_in = ahead->term;
+        sim.overtaking = ahead->number;
+    } else if (error == 0) {
+        sim.seen.batches++;
+        sim.seen.resent_batches +=
+            ahead->term == sim.overtaking_in && ahead->number == sim.overtaking;
+    }
+}
+
 static void pass_next(void)
 {
-    struct fs_command c, change;
-    uint64_t time_ns;
+    struct fs_command c;
     struct command command = sim_command_of(&sim.slots[sim.reference.slot + 1]);
     struct store_applied result = store_fixture_apply_bytes(&sim.reference, &command);
     int rc = fs_command_decode(command.bytes, command.size, &c), error = result.outcome.error;
@@ -176,13 +240,12 @@ static void pass_next(void)
     if (result.verdict != SESSION_NEW)
         return;
     if (c.op == FS_AHEAD) {
-        struct cursor changes = cursor_of(c.data, c.data_size);
         sim_check(!error || error == EAGAIN || error == ESTALE,
                   "a buffered change fails when it is applied");
-        rc = fs_ahead_take(&changes, &time_ns, &change);
-        ASSERT(rc == 0);
+        if (fs_ahead_last(&c) > c.number)
+            count_batch(&c, error);
         if (error == 0)
-            sim_calls_on_applied(&change, c.term);
+            on_changes_applied(&c);
     } else if (error == 0 && is_change_of_call(c.op)) {
         sim_calls_on_applied(&c, 0);
     } else if (error == 0 && c.op == FS_YIELD) {

@@ -2,26 +2,14 @@
 #include "tests/support/writebehind/writebehind_sim.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/assert.h"
 
-struct refusals_memory sim_streams_memory;
-
-static struct refusals_memory memory_at_death;
-
-void sim_streams_on_death(void)
-{
-    memory_at_death = sim_streams_memory;
-}
-
 void sim_streams_on_stopped(void)
 {
-    sim_streams_memory = memory_at_death;
     for (struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++) {
         free(request_bytes_take(&s->request));
         s->is_resent = s->is_busy;
-        s->before_crash = s->returned + s->is_busy;
     }
 }
 
@@ -32,26 +20,23 @@ bool sim_streams_on_applied(const struct fs_command *c)
             continue;
         sim_check(c->offset >= s->passed, "buffered data is applied twice");
         sim_check(c->offset == s->passed, "buffered data leaves a hole");
-        for (uint32_t i = 0; i < c->data_size; i++)
-            sim_check(((const uint8_t *)c->data)[i] == (uint8_t)s->passed++, "a buffer is wrong");
-        sim.seen.merged += c->data_size > 1;
+        sim_check(*(const uint8_t *)c->data == (uint8_t)s->passed++, "buffered data is wrong");
+        sim.seen.late_streamed += c->late.generation != 0;
         return true;
     }
     return false;
 }
 
-/* After a crash, the next daemon yields a generation that its write buffer does not know. */
 void sim_streams_on_yield(void)
 {
     for (const struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++)
-        sim_check(s->is_core || s->passed >= s->returned || s->passed < s->before_crash,
-                  "a yield precedes a returned write");
+        sim_check(s->passed >= s->returned, "a yield precedes a returned write");
 }
 
 void sim_streams_note(uint64_t sizes[SIM_STREAMS])
 {
     for (size_t i = 0; i < SIM_STREAMS; i++)
-        sizes[i] = sim.streams[i].is_core ? 0 : sim.streams[i].returned;
+        sizes[i] = sim.streams[i].returned;
 }
 
 void sim_streams_check(const uint64_t sizes[SIM_STREAMS])
@@ -79,8 +64,8 @@ static void submit(struct sim_stream *s, enum early_role role)
     const struct fs_command c = {
         .op = FS_WRITE, .ino = s->ino, .offset = s->returned, .data = &byte, .data_size = 1};
     s->request = (struct request){.complete = on_complete, .patient = true};
-    s->request.early =
-        (struct request_early){.role = s->closes ? EARLY_CLOSE : role, .handle = s->ino};
+    s->request.early = (struct request_early){
+        .role = s->closes ? EARLY_CLOSE : role, .is_buffered = true, .handle = 1, .ino = s->ino};
     if (!s->closes) {
         s->request.call = s->call;
         int rc = request_encode(&s->request, &c);
@@ -98,7 +83,6 @@ struct sim_stream *sim_stream_call(size_t index, bool closes)
     s->closes = closes;
     s->call = 2 * (SIM_CALLS_MAX + ++sim.events);
     sim_streams_note(s->earlier);
-    s->earlier[index] = s->returned;
     submit(s, EARLY_ALLOWED);
     return s;
 }

@@ -167,7 +167,7 @@ Test(claimer, begins_a_new_generation_when_the_numbers_are_exhausted)
 {
     applied((struct claimer_generation){.number = 1, .applied = TERM_CHANGES_MAX - 1});
     cr_expect_eq(out.count, 0);
-    claimer_on_buffered(&c, 100, now_ns, &out);
+    claimer_on_buffered(&c, 100, false, now_ns, &out);
     applied((struct claimer_generation){.number = 1, .applied = TERM_CHANGES_MAX});
     cr_assert_gt(out.count, 0);
     cr_expect_eq(out.all[out.count - 1].kind, CLAIMER_YIELD);
@@ -191,7 +191,7 @@ static void buffer(uint64_t count, uint32_t size)
     for (uint64_t i = 0; i < count; i++) {
         cr_assert_eq(claimer_choose(&c, true, &inodes), CLAIMER_WRITE_BEHIND);
         out.count = 0;
-        claimer_on_buffered(&c, size, now_ns, &out);
+        claimer_on_buffered(&c, size, false, now_ns, &out);
         expect_effect(0, CLAIMER_SEND, c.queue.last, c.queue.last);
     }
     out.count = 0;
@@ -305,12 +305,20 @@ Test(claimer, reports_confirmed_changes_that_were_not_applied_as_lost)
 Test(claimer, sends_a_change_again_that_overtook_its_predecessor)
 {
     begin_with(3);
-    claimer_on_result(&c, 1, 2, EAGAIN, &out);
+    claimer_on_result(&c, 1, 2, 2, EAGAIN, &out);
     expect_effect(0, CLAIMER_SEND, 2, 2);
     applied((struct claimer_generation){.number = 1, .applied = 2});
     out.count = 0;
-    claimer_on_result(&c, 1, 2, EAGAIN, &out);
+    claimer_on_result(&c, 1, 2, 2, EAGAIN, &out);
     cr_expect_eq(out.count, 0, "another copy was applied");
+}
+
+Test(claimer, sends_a_batch_again_with_all_its_changes)
+{
+    begin_with(6);
+    claimer_on_result(&c, 1, 3, 5, EAGAIN, &out);
+    cr_expect_eq(out.count, 1);
+    expect_effect(0, CLAIMER_SEND, 3, 5);
 }
 
 Test(claimer, hurries_each_change_once)
@@ -332,6 +340,88 @@ Test(claimer, yields_an_idle_generation)
     applied(c.generation);
     expect_effect(0, CLAIMER_YIELD, 2, 0);
     cr_expect_eq(claimer_choose(&c, true, &inodes), CLAIMER_SYNCHRONOUS);
+}
+
+/* ---- held changes ---- */
+
+static void hold(uint64_t count, uint32_t size)
+{
+    out.count = 0;
+    for (uint64_t i = 0; i < count; i++)
+        claimer_on_buffered(&c, size, true, now_ns, &out);
+    cr_assert_eq(out.count, 0);
+}
+
+/* The last event has sent the changes from @first to @last, and no other. */
+static void expect_sent(uint64_t first, uint64_t last)
+{
+    expect_effect(0, CLAIMER_SEND, first, last);
+    out.count = 0;
+    claimer_send_held(&c, &out);
+    cr_expect_eq(out.count, 0);
+}
+
+Test(claimer, sends_held_changes_once_there_are_enough)
+{
+    begin_with(0);
+    for (uint64_t sent = 0; sent <= CLAIMER_HELD_MAX; sent += CLAIMER_HELD_MAX) {
+        hold(CLAIMER_HELD_MAX - 1, 100);
+        claimer_on_buffered(&c, 100, true, now_ns, &out);
+        expect_sent(sent + 1, sent + CLAIMER_HELD_MAX);
+    }
+}
+
+Test(claimer, sends_held_changes_once_they_are_large_enough)
+{
+    begin_with(0);
+    for (uint64_t sent = 0; sent <= 2; sent += 2) {
+        hold(1, CLAIMER_HELD_BYTES_MAX - 1);
+        claimer_on_buffered(&c, 1, true, now_ns, &out);
+        expect_sent(sent + 1, sent + 2);
+    }
+}
+
+Test(claimer, sends_held_changes_with_a_change_that_cannot_be_held)
+{
+    begin_with(1);
+    hold(2, 100);
+    claimer_on_buffered(&c, 100, false, now_ns, &out);
+    expect_sent(2, 4);
+}
+
+Test(claimer, sends_held_changes_on_request_but_not_when_a_slot_is_applied)
+{
+    begin_with(1);
+    hold(2, 100);
+    applied((struct claimer_generation){.number = 1, .applied = 1});
+    cr_expect_eq(out.count, 1);
+    expect_effect(0, CLAIMER_DROP, 1, 0);
+    out.count = 0;
+    claimer_send_held(&c, &out);
+    expect_sent(2, 3);
+}
+
+Test(claimer, sends_held_changes_before_it_yields_to_a_recall)
+{
+    begin_with(0);
+    hold(2, 100);
+    applied((struct claimer_generation){.number = 1, .wanted = DIR});
+    expect_effect(1, CLAIMER_YIELD, 3, 0);
+    expect_sent(1, 2);
+}
+
+Test(claimer, sends_no_held_change_without_a_session_or_after_the_end_of_the_generation)
+{
+    begin_with(0);
+    hold(2, 100);
+    claimer_on_returned(&c, 2);
+    claimer_on_applied(&c, c.applied + 1, &(struct claimer_generation){.number = 1}, false, now_ns,
+                       &out);
+    claimer_send_held(&c, &out);
+    cr_expect_eq(out.count, 0);
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+    claimer_send_held(&c, &out);
+    cr_expect(out.count == 0 && claimer_has_late(&c));
 }
 
 /* ---- after a restart ---- */

@@ -54,20 +54,31 @@ static bool step(uint64_t node, uint64_t epoch, uint64_t sequence, struct fs_com
     return true;
 }
 
-/* An FS_AHEAD with @count changes. */
-static struct fs_command changes(uint64_t of_generation, uint64_t number, int count)
+static struct fs_command list_of(uint64_t of_generation, uint64_t number,
+                                 const struct fs_command *list, size_t count)
 {
-    static uint8_t data[256];
-    uint8_t change[64];
-    struct fs_command write = {.op = FS_WRITE, .ino = file, .data = "x", .data_size = 1};
-    size_t change_size = fs_command_encode(&write, change, sizeof change), size = 0;
-    for (int i = 0; i < count; i++)
-        size = fs_ahead_put(data, size, sizeof data, 1, change, change_size);
+    static uint8_t data[384];
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++)
+        size += fs_ahead_encode(data + size, sizeof data - size, 1, &list[i]);
+    cr_assert_gt(size, 0);
     return (struct fs_command){.op = FS_AHEAD,
                                .term = of_generation,
                                .number = number,
                                .data = data,
                                .data_size = (uint32_t)size};
+}
+
+static struct fs_command write_byte(void)
+{
+    return (struct fs_command){.op = FS_WRITE, .ino = file, .data = "x", .data_size = 1};
+}
+
+/* An FS_AHEAD with @count writes. */
+static struct fs_command changes(uint64_t of_generation, uint64_t number, size_t count)
+{
+    const struct fs_command writes[] = {write_byte(), write_byte(), write_byte()};
+    return list_of(of_generation, number, writes, count);
 }
 
 Test(confirmation, counts_consecutive_changes_between_other_commands)
@@ -88,7 +99,26 @@ Test(confirmation, stops_at_a_change_that_may_not_be_applied)
     cr_expect_not(step(HOST, 1, used + 1, changes(generation + 1, 1, 1)), "another generation");
     cr_expect_not(step(HOST, 2, used + 1, changes(generation, 1, 1)), "another session");
     cr_expect_not(step(HOST, 1, used, changes(generation, 1, 1)), "a used sequence number");
-    cr_expect_not(step(HOST, 1, used + 1, changes(generation, 1, 2)), "a batch of version 0.3.0");
+}
+
+Test(confirmation, counts_every_change_of_a_list)
+{
+    const struct fs_command chmod = {.op = FS_SETATTR, .ino = file, .set = FS_SET_MODE};
+    const struct fs_command mixed[] = {write_byte(), chmod};
+    cr_expect(step(HOST, 1, used + 1, changes(generation, 1, 3)));
+    cr_expect_not(step(HOST, 1, used + 2, changes(generation, 2, 3)), "it repeats two changes");
+    cr_expect_not(step(HOST, 1, used + 2, changes(generation, 5, 2)), "too early");
+    cr_expect(step(HOST, 1, used + 2, list_of(generation, 4, mixed, 2)));
+    cr_expect_eq(scan.number, 5);
+}
+
+Test(confirmation, stops_at_a_truncation_that_shares_its_slot)
+{
+    const struct fs_command cut = {.op = FS_SETATTR, .ino = file, .set = FS_SET_SIZE};
+    const struct fs_command list[] = {write_byte(), cut, write_byte()};
+    cr_expect_not(step(HOST, 1, used + 1, list_of(generation, 1, list, 2)));
+    cr_expect_not(step(HOST, 1, used + 1, list_of(generation, 1, list, 3)));
+    cr_expect(step(HOST, 1, used + 1, list_of(generation, 1, &cut, 1)));
 }
 
 /* The next daemon consumes an inherited sequence number with a no-op. */

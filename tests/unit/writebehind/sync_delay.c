@@ -5,7 +5,8 @@
 #include "fs/command.h"
 
 static struct sync_delay d;
-static const struct command small = {.size = 100};
+static const uint8_t zeros[SYNC_DELAY_BYTES];
+static const struct command small = {.bytes = zeros, .size = 100};
 
 Test(sync_delay, applies_only_to_write_behind_changes)
 {
@@ -40,9 +41,24 @@ Test(sync_delay, ends_with_enough_votes)
     }
 }
 
+Test(sync_delay, counts_a_vote_for_each_change_of_a_list)
+{
+    static uint8_t data[SYNC_DELAY_VOTES * 64], bytes[sizeof data + 64];
+    const struct fs_command write = {.op = FS_WRITE, .ino = 5};
+    struct fs_command c = {.op = FS_AHEAD, .term = 1, .number = 1, .data = data};
+    for (int i = 1; i < SYNC_DELAY_VOTES; i++)
+        c.data_size +=
+            (uint32_t)fs_ahead_encode(data + c.data_size, sizeof data - c.data_size, 1, &write);
+    size_t size = fs_command_encode(&c, bytes, sizeof bytes);
+    sync_delay_add(&d, &(struct command){.node = 1, .bytes = bytes, .size = (uint32_t)size}, 0);
+    cr_expect_not(sync_delay_take(&d, 0));
+    sync_delay_add(&d, &small, 0);
+    cr_expect(sync_delay_take(&d, 0));
+}
+
 Test(sync_delay, ends_with_enough_bytes)
 {
-    sync_delay_add(&d, &(struct command){.size = SYNC_DELAY_BYTES - 1}, 0);
+    sync_delay_add(&d, &(struct command){.bytes = zeros, .size = SYNC_DELAY_BYTES - 1}, 0);
     cr_expect_not(sync_delay_take(&d, 0));
     sync_delay_add(&d, &small, 0);
     cr_expect(sync_delay_take(&d, 0));
