@@ -10,7 +10,8 @@
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
-constexpr uint64_t FILE_INO = 7, OTHER_INO = 8;
+constexpr uint64_t FILE_INO = 7;
+constexpr uint64_t OTHER_INO = 8;
 constexpr uint64_t FIRST_NS = 2'000'000'000 * NS_PER_S;
 
 static struct batch batch;
@@ -205,7 +206,8 @@ Test(batch, the_size_is_limited_and_a_refused_write_takes_no_data)
 
 /* ---- the effect ---- */
 
-constexpr size_t FILES = 3, ROUNDS = 12;
+constexpr size_t FILES = 3;
+constexpr size_t ROUNDS = 12;
 constexpr size_t FILE_ROOM = ROUNDS * BATCH_SIZE_MAX;
 
 static struct prng prng;
