@@ -28,7 +28,9 @@ struct released {
 constexpr uint64_t RELEASED_LATE_HANDLE = UINT64_MAX;
 enum { RELEASED_FENCE_NONE, RELEASED_FENCE_LASTS, RELEASED_FENCE_ENDED };
 
-constexpr uint64_t INO = 7, SLOT = 50, NUMBER = 100;
+constexpr uint64_t INO = 7;
+constexpr uint64_t SLOT = 50;
+constexpr uint64_t NUMBER = 100;
 constexpr uint64_t HANDLE = UINT64_C(1) << HANDLE_NUMBER_BITS | NUMBER;
 
 static union {
@@ -145,6 +147,25 @@ static void add_late_refusal(size_t index, uint64_t ino, uint8_t fence)
                                                          .refused_slot = SLOT,
                                                          .lacks_write = true,
                                                          .fence = fence};
+}
+
+/* That release has an entry for each descriptor of a file, and another for its late changes. */
+Test(old_buffers, an_earlier_error_of_the_same_file_does_not_hide_an_unsent_buffer)
+{
+    struct released_stream *closed = add_stream(0, INO, HANDLE - 1);
+    closed->error = ENOSPC;
+    closed->is_closed = true;
+    add_stream(1, INO, HANDLE);
+    add_buffer(0, 1);
+    add_late_refusal(2, INO + 1, RELEASED_FENCE_ENDED);
+    memory.old.streams[2].is_acknowledged = true;
+    add_stream(3, INO + 1, HANDLE + 1);
+    add_buffer(1, 3);
+    take_over();
+    cr_expect_neq(refusals_descriptor_error(refusals, INO, HANDLE), 0);
+    cr_expect_neq(refusals_descriptor_error(refusals, INO + 1, HANDLE + 1), 0);
+    cr_expect_neq(refusals_fsync_error(refusals, INO + 1, HANDLE + 2), 0);
+    cr_expect_eq(refusals_list(refusals, (struct refused_file[REFUSALS_MAX]){}), 2);
 }
 
 Test(old_buffers, the_refusals_of_late_changes_keep_their_meaning)
