@@ -187,7 +187,7 @@ void call_move_locked(struct call *c, struct call **list);
  * process that was killed still had under way must not come after the lock that guarded it. */
 void call_submit_unlock(struct call *c);
 /* Describes a request through the descriptor @handle of @ino, which may be 0. */
-struct request_stream call_descriptor(uint64_t ino, uint64_t handle);
+struct request_early call_descriptor(uint64_t ino, uint64_t handle);
 /* Any thread. Returns the errno of data that the descriptor has lost, or 0. */
 int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handle);
 /* Any thread. Stands for the changes that have returned early (option `relaxed`) up to now. */

@@ -99,11 +99,11 @@ void sim_early_reopen(int dir, bool acknowledges)
     struct refusals *refusals = writebehind_refusals(sim.writebehind);
     struct writebehind_view view;
     writebehind_view(sim.writebehind, &view);
-    if (view.returned > 0 || !refusals_file_error(streams, sim.files[dir]))
+    if (view.returned > 0 || !refusals_file_error(refusals, sim.files[dir]))
         return;
-    refusals_on_file_closed(streams, sim.files[dir]);
+    refusals_on_file_closed(refusals, sim.files[dir]);
     sim.file_events[dir].reopened = ++sim.events;
-    if (acknowledges && refusals_acknowledge(streams, sim.files[dir], UINT64_MAX))
+    if (acknowledges && refusals_acknowledge(refusals, sim.files[dir], UINT64_MAX))
         sim.file_events[dir].acknowledged = sim.events;
 }
 
