@@ -736,6 +736,15 @@ Test(early, a_change_that_cannot_return_early_is_not_held)
     finish_with(behind);
 }
 
+Test(early, fsync_sends_the_held_changes_before_its_request_for_a_sync)
+{
+    early_change(SIM_APPEND);
+    struct sim_call *fsync = call(SIM_FSYNC);
+    cr_assert_eq(sim.sent_count, 2);
+    cr_expect(fs_command_has_op(sim.sent[0].bytes, sim.sent[0].size, FS_AHEAD));
+    finish_with(fsync);
+}
+
 Test(early, a_write_that_an_fsync_will_follow_takes_the_held_changes_along)
 {
     for (int i = 0; i < 3; i++) {
@@ -1191,6 +1200,8 @@ static void step_streams(void)
         sim_stream_call(below(SIM_STREAMS), chance(40));
     if (chance(8))
         step_callers();
+    if (sim.sent_count > 1 && chance(4))
+        sim_propose(1, false); /* it overtakes its predecessor */
 }
 
 static void run_streams(uint64_t index)
@@ -1263,7 +1274,7 @@ static void run_all_streams(void)
     expect_levels();
     EXPECT_REACHED(batches, 101);
     EXPECT_REACHED(joined, 101);
-    EXPECT_REACHED(resent_batches, 2);
+    EXPECT_REACHED(resent_batches, 4);
     EXPECT_REACHED(late_streamed, 20);
     cr_expect(reached_all());
 }

@@ -114,7 +114,7 @@ struct sim {
     struct sim_command slots[SIM_SLOTS_MAX];
     uint64_t decided, proposed, other_sequence;
     uint64_t overtaking, overtaking_in; /* the first change of the last batch that came too early */
-    uint64_t ever_proposed; /* the highest slot that any leader has used */
+    uint64_t ever_proposed;             /* the highest slot that any leader has used */
     struct ballot ballot;
     struct store_fixture reference;
 
