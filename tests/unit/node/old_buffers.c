@@ -26,7 +26,7 @@ struct released {
     uint8_t data[32][MIB];
 };
 constexpr uint64_t RELEASED_LATE_HANDLE = UINT64_MAX;
-enum { RELEASED_FENCE_NONE, RELEASED_FENCE_LASTS, RELEASED_FENCE_ENDED };
+enum : uint8_t { RELEASED_FENCE_NONE, RELEASED_FENCE_LASTS, RELEASED_FENCE_ENDED };
 
 constexpr uint64_t INO = 7;
 constexpr uint64_t SLOT = 50;
