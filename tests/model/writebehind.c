@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/prng.h"
+#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/recall.h"
@@ -833,18 +834,79 @@ Test(early, a_resent_call_does_not_repeat_its_late_change)
     cr_expect_eq(sim.seen.resent_late, 1);
 }
 
-Test(early, the_changes_of_a_mount_that_has_ended_are_reported_and_not_written)
+static void reboot(void)
 {
+    store_fixture_checkpoint(&sim.own);
+    sim_restart(SIM_STOP);
+}
+
+Test(early, the_changes_of_a_mount_that_has_ended_are_written_late)
+{
+    struct sim_call *c = early_change(SIM_APPEND);
+    reboot();
+    overtake(SIM_TOUCH);
+    sim_settle();
+    cr_expect(c->is_late && !c->is_skipped && file_error() == 0);
+    sim_finish();
+}
+
+Test(early, a_refused_change_of_a_mount_that_has_ended_fails_no_fsync_of_a_later_descriptor)
+{
+    struct sim_call *c = early_change(SIM_OVERWRITE);
+    reboot();
+    overtake(SIM_OVERWRITE);
+    sim_settle();
+    cr_expect(c->is_skipped && file_error() == ESTALE);
+    sim_early_reopen(0, false);
+    claim();
+    struct sim_call *later = call(SIM_APPEND), *fsync = call(SIM_FSYNC);
+    cr_expect_not(later->ended, "the file has an error");
+    finish_with(fsync);
+    cr_expect_eq(fsync->error, 0);
+}
+
+static void expect_success(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    cr_expect(error == 0 && outcome->error == 0);
+    free(r->bytes);
+}
+
+/* The lock belongs to no identified service, so it may guard every change. */
+static void take_lock(void)
+{
+    const struct fs_command lock = {
+        .op = FS_LOCK,
+        .ino = sim.files[1],
+        .lock = {.owner = 1, .handle = 1, .id = 1, .end = LOCK_END_MAX, .flags = FS_LOCK_FLOCK}};
+    struct request r = {.complete = expect_success, .is_durable = true};
+    cr_assert_eq(request_encode(&r, &lock), 0);
+    writebehind_submit(sim.writebehind, &r);
+    sim_settle();
+}
+
+Test(early, the_changes_of_a_mount_that_has_ended_with_a_lock_are_reported_and_not_written)
+{
+    take_lock();
+    claim();
+    struct sim_call *c = early_change(SIM_APPEND);
+    sim.unguarded_mount = store_level(sim.own.store) < LEVEL_LOST_LOCKS ? sim.mount : 0;
+    reboot();
+    overtake(SIM_TOUCH);
+    sim_settle();
+    cr_expect(c->is_skipped && file_error() == ENOTCONN);
+    sim_finish();
+}
+
+Test(early, a_lock_that_the_store_has_forgotten_in_a_crash_still_refuses_the_changes_of_its_mount)
+{
+    take_lock();
+    claim();
     struct sim_call *c = early_change(SIM_APPEND);
     sim_restart(SIM_STOP);
     overtake(SIM_TOUCH);
     sim_settle();
     cr_expect(c->is_skipped && file_error() == ENOTCONN);
-    sim_early_reopen(0, false);
-    claim();
-    struct sim_call *later = call(SIM_APPEND);
-    cr_expect_not(later->ended, "the file has an error");
-    finish_with(later);
+    sim_finish();
 }
 
 Test(early, no_change_is_written_late_behind_a_lost_one)
@@ -871,7 +933,9 @@ Test(early, a_refusal_that_cannot_be_recorded_stops_the_mount)
 {
     struct streams *streams = writebehind_streams(sim.writebehind);
     for (uint64_t i = 0; i < STREAM_ENTRIES_MAX; i++)
-        cr_assert(streams_refuse_late(streams, UINT32_MAX + i, 0, EIO, 1, false));
+        cr_assert(streams_refuse_late(
+            streams,
+            &(struct stream_late_refusal){.ino = UINT32_MAX + i, .slot = 1, .error = EIO}));
     struct sim_call *c = early_change(SIM_OVERWRITE), *fsync = call(SIM_FSYNC);
     sim.drops_early = true;
     overtake(SIM_OVERWRITE);
@@ -888,7 +952,7 @@ static struct {
     uint64_t slots_at_current_level, rises;
     uint64_t early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
     uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
-    uint64_t overtaken, abandoned, skipped_behind, failed_calls;
+    uint64_t overtaken, abandoned, late_after_mount, skipped_behind, failed_calls;
 } reached;
 
 static uint32_t below(uint64_t limit)
@@ -1213,6 +1277,7 @@ static void count_early_situations(void)
     reached.recalls_by_late += sim.seen.recalls_by_late;
     reached.overtaken += sim.seen.overtaken;
     reached.abandoned += sim.seen.abandoned;
+    reached.late_after_mount += sim.seen.late_after_mount;
     reached.skipped_behind += sim.seen.skipped_behind;
     reached.failed_calls += sim.seen.failed_calls;
 }
@@ -1278,7 +1343,10 @@ Test(random, early_changes_are_applied_once_and_in_order_or_are_refused)
     EXPECT_REACHED(resent_late, 2);
     EXPECT_REACHED(recalls_by_late, 5);
     EXPECT_REACHED(overtaken, 30);
-    EXPECT_REACHED(abandoned, 3);
+    if (level_known() >= LEVEL_LOST_LOCKS)
+        EXPECT_REACHED(late_after_mount, 3);
+    else
+        EXPECT_REACHED(abandoned, 3);
     EXPECT_REACHED(skipped_behind, 15);
     EXPECT_REACHED(failed_calls, 150);
     cr_expect(reached_all());

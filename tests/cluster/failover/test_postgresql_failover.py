@@ -4,7 +4,7 @@ Each kind of failover occurs once, or five times with --long. PAXFS_FAILOVERS se
 PAXFS_LOCK_TIMEOUT the setting lock-timeout. The times in the result are measured, but not judged."""
 import collections, configparser, contextlib, glob, os, shlex, signal, socket, struct, subprocess, time
 
-import early_changes, failover_recipes, harness, outages
+import failover_recipes, harness, outages
 from harness import check, note, now, run, test, wait_end, wait_until
 from postgresql import PARTS_OF_A_TRANSFER, Server
 from services import Services, write_control
@@ -206,7 +206,6 @@ def fail_over_repeatedly(active, standby, count):
         acknowledged |= old_load.acknowledged()
         active, standby = standby, active
         standby.await_standby()
-        early_changes.acknowledge_refusals(standby.c, standby.k)
         load.await_progress()
 
     # A planned switchover ends the last load. The server that is then checked has no pages in its buffers.

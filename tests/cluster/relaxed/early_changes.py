@@ -62,14 +62,6 @@ def refused_paths(c, k):
     return {entry["path"].lstrip("/") for entry in c.status(k).get("refused", ())}
 
 
-def acknowledge_refusals(c, k):
-    """Before a service returns to a host that has refused its late changes. One of its syncs would otherwise fail."""
-    if c.mount_options == "relaxed":
-        await_drained(c, k)
-        if refused_paths(c, k):
-            outages.paxfs(c, k, "ahead", "acknowledge")
-
-
 def perform(calls):
     """Each call is a tuple of a function and its arguments."""
     for function, *arguments in calls:
@@ -177,6 +169,13 @@ def stranded(s, prepare, parent=""):
 def end_generation(job):
     """Another host reads the directory of a job that is cut off. The job's early changes can then only be late."""
     os.listdir(job.there())
+
+
+def shut_down(job):
+    """Stops the job's host as a clean reboot does. Its programs cannot exit before the mount has ended."""
+    outages.paxfs(job.c, job.k, "stop")
+    wait_until(lambda: not job.c.pid(job.k), 20, "the daemon exits")
+    job.service.end()
 
 
 def kill_daemon(c, k):

@@ -7,6 +7,7 @@ from file_changes import read
 from files import KIB, MIB, mode_of, write
 from full_disks import fill_completely
 from harness import check, check_in_time, now, test, wait_until
+from power_cuts import Disk
 from quota_commands import quota
 from rejoining import await_back, member
 from services import Services
@@ -174,13 +175,6 @@ def a_restart_during_a_cut_keeps_the_early_changes(c):
         check_log(job)
 
 
-def stop_without_quorum(job):
-    output = outages.paxfs(job.c, job.k, "stop").output
-    wait_until(lambda: not job.c.pid(job.k), 20, "the daemon exits")
-    job.service.end()
-    return output
-
-
 @test(up=False)
 def the_next_start_sends_the_changes_of_a_stop_without_a_quorum(c):
     """The other hosts are down, so that they cannot end the generation meanwhile."""
@@ -188,7 +182,7 @@ def the_next_start_sends_the_changes_of_a_stop_without_a_quorum(c):
         with stranded(s, fill_queue) as job:
             for k in s.other, s.third:
                 outages.stop_daemon(c, k)
-            stop_without_quorum(job)
+            early_changes.shut_down(job)
         light_member.start_daemon(c, s.victim)
         wait_until(lambda: c.status(s.victim), 20, "the daemon replies")
         for k in s.other, s.third:
@@ -196,23 +190,7 @@ def the_next_start_sends_the_changes_of_a_stop_without_a_quorum(c):
         await_drained(c, s.victim)
         c.stop(s.victim)
         c.start(s.victim)
-        if "event=write_refused" in c.log(s.victim): # the session has expired
-            check(LOG.startswith(read(job.there("log"))), "the file is not a prefix of its writes")
-        else:
-            job.check_file("log", LOG)
-
-
-@test(up=False)
-def a_stop_without_a_quorum_reports_the_files_whose_generation_has_ended(c):
-    with scene(c) as s:
-        with stranded(s, fill_queue) as job:
-            end_generation(job)
-            stop_without_quorum(job)
-        c.start(s.victim)
-        job.check_refused("log")
-        job.check_file("log", OLD)
-        outages.paxfs(c, s.victim, "ahead", "acknowledge")
-        Job(s).await_early()
+        job.check_file("log", LOG)
 
 
 @test(up=False)
@@ -246,6 +224,55 @@ def a_host_that_loses_its_log_reports_its_early_changes_as_lost(c):
         check(counter(c, s.victim, "lost_changes") == QUEUE, "the status is %s" % c.status(s.victim)["ahead"])
         job.check_fails("fsync", (os.fsync, job.appender("log")))
         check(read(job.there("log")) == OLD, "the file has changed")
+
+
+# ---- a hung disk
+
+STALL_S = 30 # STALL_NS in node/writebehind/buffer_inquiry.c
+
+
+def append_until_stalled(job, line):
+    """The host replies early until its queue is full. Returns the number of appends that have returned."""
+    count = 0
+    while True:
+        job.process.begin(*job.append("log", line))
+        if not job.process.channel.poll(2):
+            return count
+        job.process.result()
+        count += 1
+
+
+@test(up=False, unfinished=True, limit=240)
+def a_host_that_cannot_confirm_its_early_changes_does_not_stall_the_others(c):
+    """Its device hangs, while the page cache above it keeps working, unlike after fsfreeze."""
+    line = b"x" * (8 * KIB - 1) + b"\n"
+
+    def attempt():
+        job = Job(s)
+        job.appender("log")
+        job.await_early()
+        disk.process.send_signal(signal.SIGSTOP)
+        try:
+            count = append_until_stalled(job, line)
+            is_hit = counter(c, 1, "buffered_oldest_ms") >= 2000
+            began = now()
+            found = read(job.there("log"))
+            outages.paxfs(c, s.other, "snapshot", "create", job.directory)
+            took = now() - began
+        finally:
+            disk.process.send_signal(signal.SIGCONT)
+        job.process.result()
+        check(found.startswith(OLD + line * count), "the read has %d of %d appends" % (len(found) // len(line), count))
+        check(took < STALL_S, "a read and a snapshot took %.0f s" % took)
+        return is_hit
+
+    disk = Disk(c, size=outages.WRITE_BEHIND_DISK)
+    disk.power_on()
+    with scene(c) as s:
+        if c.leader() == 1:
+            outages.paxfs(c, 1, "leader", "transfer")
+        s.victim, s.other, s.third = 1, 2, 3
+        wait_until(attempt, 60, "the host has early changes that it cannot confirm")
 
 
 # ---- other calls meanwhile

@@ -120,6 +120,11 @@ def await_refusal(c, k, name, cause):
     return text
 
 
+def await_late_write(c, name):
+    wait_until(lambda: c.status(1) and ahead(c, 1, "late_changes") == 1, 30, "the write is late")
+    check(read(c.mnt(2, name)) == EARLY, "the write is lost")
+
+
 @test(up=False)
 def a_stop_with_a_quorum_keeps_every_write_that_has_returned(c):
     def write_until_error():
@@ -146,20 +151,18 @@ def an_unmount_without_a_quorum_warns_and_the_daemon_writes_late(c):
         output = run(PAXFS, "umount", c.mnt(1)).output
         check("cannot sync" in output and "keep this host running" in output, output)
         check("do not stop or restart the daemon" in output, output)
-    wait_until(lambda: ahead(c, 1, "late_changes") == 1, 30, "the write is late")
-    check(read(c.mnt(2, name)) == EARLY, "the write is lost")
+    await_late_write(c, name)
 
 
 @test(up=False)
-def a_stop_without_a_quorum_warns_and_the_next_daemon_reports_the_loss(c):
+def a_stop_without_a_quorum_warns_and_the_next_daemon_writes_late(c):
     c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         output = paxfs(c, 1, "stop").output
         check("with the option relaxed" in output and "write_refused in the daemon's log" in output, output)
     c.start(1)
-    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
-    check("event=write_refused" in c.log(1), "the log lacks the event")
+    await_late_write(c, name)
 
 
 @test(up=False)
@@ -171,7 +174,7 @@ def a_stop_directly_after_a_stranded_write_warns(c):
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
     check("with the option relaxed" in output, output)
     c.start(1)
-    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+    await_late_write(c, name)
 
 
 @test(up=False)
@@ -198,7 +201,7 @@ def ahead_names_the_risk_only_if_the_option_has_an_effect(c):
 
 
 @test(up=False)
-def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
+def a_restart_after_an_unmount_warns_and_the_next_daemon_writes_late(c):
     c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check("with the option relaxed" in paxfs(c, 1, "ahead").output, "paxfs ahead promises too much")
@@ -207,17 +210,17 @@ def a_restart_after_an_unmount_warns_and_reports_the_loss(c):
         wait_until(lambda: c.status(1)["mount"] is None, 20, "n1 has no mount")
         output = paxfs(c, 1, "restart", expect=None).output
         check("with the option relaxed" in output, output)
-    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+    await_late_write(c, name)
 
 
-@test(up=False)
-def a_crash_of_the_daemon_after_an_unmount_reports_the_loss(c):
+@test(up=False, unfinished=True)
+def a_crash_of_the_daemon_after_an_unmount_loses_no_early_change(c):
     c.with_options("relaxed").up()
     with stranded(c, 1) as name:
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         unmount(c, 1)
         os.kill(c.pid(1), signal.SIGKILL)
-    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+    await_late_write(c, name)
 
 
 @test(up=False)
@@ -254,3 +257,15 @@ def the_status_names_a_fence_as_the_cause_of_a_refusal(c):
     with stranded(c, 1) as name:
         paxfs(c, 2, "fence", "n1")
     await_refusal(c, 1, name, "Input/output error, as after a fence or a broken lock")
+
+
+@test(up=False)
+def the_status_names_the_end_of_the_mount_as_the_cause_of_a_refusal(c):
+    c.with_options("relaxed").up()
+    with stranded(c, 1) as name:
+        paxfs(c, 2, "fence", "n1")
+        paxfs(c, 1, "stop")
+        paxfs(c, 2, "unfence", "n1")
+    c.start(1)
+    await_refusal(c, 1, name, "the mount ended before the changes could be sent")
+    check("event=write_refused" in c.log(1), "the log lacks the event")

@@ -1,5 +1,5 @@
 """PostgreSQL with the mount option `relaxed`, under random faults."""
-import collections, contextlib, glob, os, random, subprocess, time
+import collections, contextlib, glob, os, random, select, signal, subprocess, time
 
 import early_changes, harness, outages, seeds
 from early_changes import await_drained, early_count, early_total, late_count
@@ -135,3 +135,62 @@ def postgresql_loses_no_commit_when_its_writes_are_late(c):
         db.tool("pg_ctl", "stop", "--mode=immediate", expect=None)
     faults.check_drawn()
     note("%d commits, %d late changes" % (commits, counts["late changes"]))
+
+
+# ---- a reboot
+
+IMPORT = "insert into imported select generate_series(1, 100000000)"
+
+
+def kill_processes(postmaster):
+    """As a service manager does when the server does not stop. Without a quorum, the processes may not exit yet."""
+    os.kill(postmaster, signal.SIGSTOP)
+    processes = [postmaster, *map(int, read("/proc/%d/task/%d/children" % (postmaster, postmaster)).split())]
+    pidfds = [os.pidfd_open(pid) for pid in processes]
+    for pidfd in pidfds:
+        signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+    return pidfds
+
+
+def reboot_during_import(c, k, db):
+    """Returns the files with a refused write. An import writes data pages, and waits for no sync of theirs."""
+    postmaster = int(read(db.data + "/postmaster.pid").split()[0])
+    before = early_count(c, k)
+    importer = subprocess.Popen(db.command("psql", "--no-psqlrc", "--command", IMPORT), stdin=subprocess.DEVNULL, **db.options())
+    try:
+        wait_until(lambda: early_count(c, k) > before + 200, 60, "n%d replies early" % k)
+        with outages.cut(c, k):
+            os.listdir(c.mnt(k % 3 + 1, "pg", "base", "5")) # ends the generation
+            pidfds = kill_processes(postmaster)
+            outages.paxfs(c, k, "stop")
+            wait_until(lambda: not c.pid(k) and len(select.select(pidfds, [], [], 0)[0]) == len(pidfds), 30, "all processes exit")
+    finally:
+        importer.kill()
+        importer.wait()
+    c.start(k)
+    await_drained(c, k)
+    os.unlink(db.data + "/postmaster.pid") # its process may still be a zombie
+    os.unlink(db.data + "/.s.PGSQL.5432.lock")
+    return early_changes.refused_paths(c, k)
+
+
+@test(up=False, limit=600)
+def postgresql_recovers_by_itself_after_a_clean_reboot_during_an_outage(c):
+    def attempt():
+        refused = reboot_during_import(c, k, db)
+        db.start()
+        db.ask("checkpoint")
+        check(db.ask("select count(*) from orders") == "1000", "a commit is lost")
+        return any("/base/" in path for path in refused)
+
+    outages.prepare(early_changes.up(c))
+    k = c.follower()
+    db = Database(c, k)
+    try:
+        db.ask("create table orders as select generate_series(1, 1000); create table imported (n int)")
+        wait_until(attempt, 120, "a write of a table is refused")
+        db.stop()
+    finally:
+        c.heal()
+        print(read(db.log).decode()[-3000:])
+        db.tool("pg_ctl", "stop", "--mode=immediate", expect=None)

@@ -2,11 +2,11 @@
 import contextlib, errno, fcntl, os
 
 import early_changes, failovers, outages, sqlite_programs
-from early_changes import MODE, OLD, Job, await_drained, end_generation, late_count, scene, stranded
+from early_changes import MODE, OLD, Job, await_drained, counter, end_generation, late_count, scene, stranded
 from file_changes import ACL, PUNCH_HOLE_KEEP_SIZE, checked, libc, map_page, munmap, open_locked, read, store_and_sync
 from files import ACL_ACCESS, mode_of, write
 from harness import PAXFS, check, run, test, wait_until
-from quota_commands import make_exclusive, take
+from quota_commands import make_exclusive, quota, take
 from reports import metric
 from sqlite_programs import Program
 from unconfirmed import fsync
@@ -262,6 +262,34 @@ def a_refusal_is_reported_until_the_file_is_emptied_or_removed(c):
             job.check_file("published", b"more")
 
 
+def replace_and_publish(path):
+    os.unlink(path)
+    write(path, b"again")
+    os.rename(path, path + ".published")
+
+
+@test(up=False)
+def a_new_file_with_the_name_of_a_removed_refused_file_can_be_renamed(c):
+    """The removal is normally still in the write buffer during the rename."""
+    names = ["draft%d" % number for number in range(10)]
+
+    def prepare(job):
+        return [call for name in names for call in (job.overwrite(name, b"late"), (os.close, job.fd(name)))]
+
+    with scene(c) as s:
+        with stranded(s, prepare) as job:
+            for name in names:
+                write(job.there(name), b"other")
+        job.check_refused(*names)
+        job.await_early()
+        job.run((c.claim, s.victim, job.directory))
+        job.check_fails("the rename of a refused file", (early_changes.perform, [
+            (write, job.here("unrelated"), b"queued"), (os.rename, job.here(names[0]), job.here("published"))]), errno.ESTALE)
+        job.run(*((replace_and_publish, job.here(name)) for name in names))
+        for name in names:
+            job.check_file(name + ".published", b"again")
+
+
 @test(up=False)
 def a_waiting_rename_does_not_publish_a_refused_file(c):
     def prepare(job):
@@ -294,6 +322,23 @@ def a_refusal_that_cannot_be_recorded_stops_the_mount(c):
             check(read(job.there(name)) == b"other56789", "a late write has changed " + name)
 
 
+@test(up=False)
+def a_full_table_of_errors_forgets_the_refusals_of_an_ended_mount(c):
+    names = ["file%d" % number for number in range(70)]
+    with scene(c) as s:
+        for _ in range(2):
+            with stranded(s, lambda job: [job.overwrite(name, b"late") for name in names]) as job:
+                for name in names:
+                    write(job.there(name), b"other")
+            await_drained(c, s.victim)
+            check(counter(c, s.victim, "refused_files") >= len(names), "the status is %s" % c.status(s.victim)["ahead"])
+            job.check_fails("fsync", (fsync, job.here(names[0])), errno.ESTALE)
+            job.service.end()
+            c.mount_with(s.victim, "relaxed")
+            s.witness.call(fsync, job.here(names[0]))
+        check(counter(c, s.victim, "refused_files") == 128, "the status is %s" % c.status(s.victim)["ahead"])
+
+
 # ---- fences
 
 FENCED = "table", "log", "mode"
@@ -323,19 +368,53 @@ def check_service_fence(s, meanwhile):
     return job
 
 
+def await_later_sync(job, name):
+    wait_until(lambda: job.s.witness.errno(fsync, job.here(name)) == 0, 20, "fsync succeeds through a new descriptor")
+
+
 @test(up=False)
-def a_refusal_by_a_fence_fails_the_syncs_of_one_further_descriptor(c):
-    """A database that returns to this host after a failover must be able to start."""
+def after_the_end_of_a_fence_its_refusal_fails_only_the_syncs_of_older_descriptors(c):
+    """The fence of another service lasts."""
+    def prepare(job):
+        job.run((fcntl.flock, job.fd("lock"), fcntl.LOCK_EX))
+        calls = [job.overwrite("table", b"late"), (os.close, job.fd("table"))]
+        job.older = s.witness.call(os.open, job.here("table"), os.O_RDONLY)
+        return calls
+
     outages.need_takeover()
     with scene(c) as s:
-        path = check_service_fence(s, lambda job: job.service.kill()).here(FENCED[0])
-        wait_until(lambda: "service_fenced" not in outages.reasons(c, s.victim), 20, "the fence ends")
-        first = s.witness.call(os.open, path, os.O_RDONLY | os.O_DSYNC)
+        other = s.owner()
+        with stranded(s, prepare) as job:
+            s.standby.call(open_locked, job.there("lock"))
+            s.take_over(other)
+            job.service.kill()
+        s.await_return()
+        s.check_unfenced(job.service.process(), "the next instance")
+        s.check_fenced(other.process, "the other service")
+        path = job.here("table")
+        later = s.witness.call(os.open, path, os.O_RDWR)
         for interrupt in lambda: None, s.crash_daemon:
-            check(s.witness.errno(os.fsync, first) == errno.EIO, "the first new descriptor has no error")
             interrupt()
-            s.witness.call(fsync, path)
+            s.witness.call(os.fsync, later)
+            check(s.witness.errno(os.fsync, job.older) == errno.EIO, "the older descriptor has no error")
         check(s.witness.errno(os.rename, path, path + ".new") == errno.EIO, "the file can be renamed")
+        job.check_refused("table")
+
+
+@test(up=False)
+def a_refusal_by_the_fence_of_one_file_fails_later_syncs_until_that_fence_ends(c):
+    def prepare(job):
+        job.run((fcntl.flock, job.fd("locked"), fcntl.LOCK_EX))
+        return [job.overwrite("locked", b"late")]
+
+    with scene(c) as s:
+        outages.paxfs(c, s.victim, "config", "set", "lock-fence", "file")
+        with stranded(s, prepare) as job:
+            s.standby.call(os.close, s.standby.call(open_locked, job.there("locked")))
+        job.check_refused("locked")
+        check_reopened_file_fails(job, "locked")
+        job.service.end()
+        await_later_sync(job, "locked")
 
 
 def check_reopened_file_fails(job, name):
@@ -416,6 +495,20 @@ def no_late_change_reaches_a_volume_that_another_host_has_taken(c):
         s.await_return()
         check_unchanged(job)
         job.check_refused(*FENCED)
+
+
+@test(up=False)
+def a_refusal_by_a_volume_fails_later_syncs_until_the_volume_returns(c):
+    with scene(c) as s:
+        make_exclusive(c, s.victim, "q")
+        with stranded(s, changes_of_each_kind, "q") as job:
+            take(c, s.other, "q", "--force")
+        job.check_refused(*FENCED)
+        check_reopened_file_fails(job, "table")
+        job.service.end()
+        quota("release", s.there("q"))
+        take(c, s.victim, "q")
+        s.witness.call(fsync, job.here("table"))
 
 
 # ---- SQLite
@@ -506,3 +599,19 @@ def a_late_checkpoint_does_not_change_the_database_of_a_successor(c):
             reset_wal(job)
         successor.close()
         check(check_database(job, job.there("db")).run("SELECT DISTINCT body FROM t") == [("newer",)], "old pages have returned")
+
+
+@test(up=False)
+def a_database_that_returns_after_a_failover_can_make_checkpoints(c):
+    with scene(c) as s:
+        with stranded(s, prepare_checkpoint) as job:
+            successor = check_database(job, job.there("db"))
+        job.check_refused("db")
+        job.service.end()
+        successor.order(job.orders)
+        successor.close()
+        wait_until(lambda: "service_fenced" not in outages.reasons(c, s.victim), 20, "the fence ends")
+        returned = check_database(job, job.here("db"))
+        for _ in range(2):
+            returned.order(job.orders)
+            check(returned.run("PRAGMA wal_checkpoint(TRUNCATE)") == [(0, 0, 0)], "the checkpoint is incomplete")

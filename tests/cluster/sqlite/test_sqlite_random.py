@@ -7,7 +7,7 @@ PAXFS_SEED repeats the random choices, but not the scheduling. PAXFS_FAULTS sets
 kind occurs once."""
 import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
 
-import early_changes, light_member, outages, seeds
+import light_member, outages, seeds
 from full_disks import fill_with_reserve
 from harness import PAXFS, check, note, run, test, wait_until
 from services import Exited, Services
@@ -201,7 +201,6 @@ class Run:
 
     def start(self, k, locking=None):
         """A new instance recovers the database from the files alone."""
-        early_changes.acknowledge_refusals(self.c, k)
         self.lockings = self.lockings or self.random.sample(LOCKINGS, len(LOCKINGS))
         self.k, self.service, self.locking = k, self.services.new(), locking or self.lockings.pop()
         self.guard = "%s/guard%d" % (self.c.node(k), len(self.services.services))
@@ -382,8 +381,6 @@ def turns(r):
     service, hosts = r.service, r.random.sample(r.c.numbers(), PROCESSES)
     r.service = r.services.new()
     r.processes = [r.service.process() for _ in hosts]
-    for k in hosts:
-        early_changes.acknowledge_refusals(r.c, k)
     for index, (k, process) in enumerate(zip(hosts, r.processes)):
         process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, r.random.random(),
                       r.random.choice(LOCKINGS))

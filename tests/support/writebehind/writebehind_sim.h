@@ -119,10 +119,11 @@ struct sim {
     struct chunk_cache *cache; /* NULL: it is a full member */
     bool has_lease;
     uint64_t bound;
-    bool is_buffer_full; /* every commit of the buffer fails */
-    uint32_t kill_in;    /* the daemon dies at this commit or reply from now; 0: never */
-    bool drops_early;    /* it may give up early changes although no slot was forgotten */
-    bool is_dead;        /* it has died so, and must be restarted */
+    bool is_buffer_full;      /* every commit of the buffer fails */
+    uint32_t kill_in;         /* the daemon dies at this commit or reply from now; 0: never */
+    bool drops_early;         /* it may give up early changes although no slot was forgotten */
+    bool is_dead;             /* it has died so, and must be restarted */
+    uint64_t unguarded_mount; /* the latest one that may have lost a lock without a fence */
 
     struct sim_call calls[SIM_CALLS_MAX]; /* by ID, from 1 */
     uint64_t call_count, first_open;
@@ -133,7 +134,7 @@ struct sim {
     struct {
         uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
         uint64_t early_returns, early_reads, late, moved_appends, resent_late, recalls_by_late;
-        uint64_t overtaken, abandoned, skipped_behind, failed_calls;
+        uint64_t overtaken, abandoned, late_after_mount, skipped_behind, failed_calls;
         uint64_t wakes; /* of the loop, for a command */
     } seen;
 };

@@ -3,9 +3,9 @@
  * slot. In addition to the checks of the other files:
  *
  *   - A late change names its caller's service, and never replaces what the other host has written.
- *   - It is refused only if it is overtaken or fenced, or if its mount has ended.
- *   - A refusal is recorded before its FS_SKIP, and fsync and rename fail. After a write, the later
- *     changes of that file are skipped too.
+ *   - It is refused only if it is overtaken or fenced, or if a lock may have ended with its mount.
+ *   - A refusal is recorded before its FS_SKIP, and fails rename, and fsync in the same mount.
+ * After a write, the later changes of that file are skipped too.
  *   - A read shows every change that has returned, and none that has neither returned nor passed.
  */
 #include "tests/support/writebehind/writebehind_sim.h"
@@ -111,6 +111,8 @@ static bool lacks_earlier_change(const struct sim_call *later)
 {
     FOR_EACH_CALL(c)
     {
+        if (later->kind == SIM_FSYNC && c->mount != later->mount)
+            continue;
         if (c->dir == later->dir && is_skipped(c) && has_returned_before(c, later) &&
             c->began > sim.file_events[c->dir].acknowledged)
             return true;
@@ -156,6 +158,7 @@ void sim_early_on_applied(struct sim_call *c, const struct fs_command *command)
     sim_check(!is_overtaken(c), "a late change undoes the change of another host");
     sim_check(!follows_skip(c), "a late change follows a refused one");
     sim.seen.late++;
+    sim.seen.late_after_mount += c->mount != sim.mount;
     sim.seen.moved_appends += has_returned(c) && c->returned != c->result;
     c->returned = c->result;
 }
@@ -179,7 +182,7 @@ static void on_refused(struct sim_call *c, int error)
 static void on_skipped(struct sim_call *c)
 {
     const struct sim_file *file = &sim.file_events[c->dir];
-    bool is_abandoned = c->mount != sim.mount;
+    bool is_abandoned = c->mount <= sim.unguarded_mount;
     sim_check(c->is_marked && c->slot == 0, "a wrong change is skipped");
     sim_check(c->refusal || is_abandoned || follows_skip(c), "a change is skipped without a cause");
     sim_check(file->refused > c->began, "a change is skipped before its refusal is recorded");

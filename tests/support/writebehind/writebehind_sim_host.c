@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/claims.h"
 #include "fs/store/read/light_query.h"
@@ -347,7 +348,10 @@ void sim_restart(enum sim_restart how)
     }
     sim.node += how == SIM_REJOIN ? 2 : 0;
     sim_calls_on_restart(how);
+    uint64_t applied = sim.own.slot;
     store_fixture_reopen(&sim.own);
+    if (!keeps_mount && sim.own.slot < applied && store_level(sim.own.store) < LEVEL_LOST_LOCKS)
+        sim.unguarded_mount = sim.mount;
     start(keeps_mount, how == SIM_KILL);
 }
 
