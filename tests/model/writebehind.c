@@ -884,29 +884,42 @@ static void take_lock(void)
     sim_settle();
 }
 
-Test(early, the_changes_of_a_mount_that_has_ended_with_a_lock_are_reported_and_not_written)
+static void check_guarded_change_is_refused(bool has_checkpoint)
 {
     take_lock();
     claim();
     struct sim_call *c = early_change(SIM_APPEND);
     sim.unguarded_mount = store_level(sim.own.store) < LEVEL_LOST_LOCKS ? sim.mount : 0;
-    reboot();
+    if (has_checkpoint)
+        store_fixture_checkpoint(&sim.own);
+    sim_restart(SIM_STOP);
     overtake(SIM_TOUCH);
     sim_settle();
     cr_expect(c->is_skipped && file_error() == ENOTCONN);
     sim_finish();
 }
 
-Test(early, a_lock_that_the_store_has_forgotten_in_a_crash_still_refuses_the_changes_of_its_mount)
+Test(early, the_changes_of_a_mount_that_has_ended_with_a_lock_are_reported_and_not_written)
 {
-    take_lock();
-    claim();
-    struct sim_call *c = early_change(SIM_APPEND);
-    sim_restart(SIM_STOP);
-    overtake(SIM_TOUCH);
-    sim_settle();
-    cr_expect(c->is_skipped && file_error() == ENOTCONN);
-    sim_finish();
+    check_guarded_change_is_refused(true);
+}
+
+static void setup_relaxed_at_floor(void)
+{
+    sim_begins_old = true;
+    setup_relaxed();
+}
+
+TestSuite(early_at_floor, .init = setup_relaxed_at_floor);
+
+Test(early_at_floor, a_lock_that_ends_without_a_fence_refuses_the_changes_of_its_mount)
+{
+    check_guarded_change_is_refused(true);
+}
+
+Test(early_at_floor, so_does_a_lock_that_the_store_has_forgotten_in_a_crash)
+{
+    check_guarded_change_is_refused(false);
 }
 
 Test(early, no_change_is_written_late_behind_a_lost_one)

@@ -7,7 +7,7 @@ import harness, light_member, outages, trees
 from archives import (BARS_LEVEL, CLOSES_LEVEL, CONDITIONS_LEVEL, INCIDENTS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, MARKS_LEVEL,
                       OVERDUE_HOURS, PLACE, PORT, Archive, check_same, report)
 from backups import Restored
-from early_changes import OLD, refused_paths
+from early_changes import OLD, await_drained, refused_paths
 from harness import PAXFS, check, run, test, wait_until
 from inotify import CLOSE_WRITE, Watch
 from joining import join
@@ -353,24 +353,30 @@ def open_late_changes(c: harness.Cluster, old_level: int, commit: str = "") -> N
     check_stopped_hosts(a)
     for k in 1, 3:
         a.start_daemon(k)
-    for k in 4, 5, 2:
+    for k in 4, 5:
         a.join(k)
     for k in 1, 3:
         c.start(k)
-    for k in c.numbers():
+    for k in 1, 3, 4, 5:
         a.check_files(k)
     wanted = {"kept": b"late" + OLD[4:], "appended": b"newer" + OLD[5:] + b"late", "overtaken": b"newer" + OLD[5:]}
     for name, contents in wanted.items():
         check_same(contents, trees.read(c.mnt(5, a.reports["late"], name)), name)
     check_same(0o600, os.stat(c.mnt(5, a.reports["late"], "private")).st_mode & 0o777, "the mode")
-    refused = {os.path.join(a.reports["saved"], name) for name in (*wanted, "private")}
-    wait_until(lambda: refused_paths(c, 2) == refused, 20, "n2 reports its saved changes as refused")
-    check_no_store_was_replaced(c)
     restored = Restored(c, os.path.join(c.dir, "whole.pax")).mount()
     try:
         run("diff", "-r", restored.mnt, c.mnt(1))
     finally:
         restored.stop()
+
+    a.join(2)
+    await_drained(c, 2)
+    check_same({os.path.join(a.reports["saved"], "overtaken")}, refused_paths(c, 2), "the refused files of n2")
+    for k in c.numbers():
+        for name, contents in (wanted | {"appended": OLD + b"late"}).items():
+            check_same(contents, trees.read(c.mnt(k, a.reports["saved"], name)), "the saved change of " + name)
+        check_same(0o600, os.stat(c.mnt(k, a.reports["saved"], "private")).st_mode & 0o777, "the saved mode")
+    check_no_store_was_replaced(c)
 
 
 @test(up=False)
