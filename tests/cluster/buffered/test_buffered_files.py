@@ -1,20 +1,22 @@
-"""Which files the mount option `buffered` applies to, and on which hosts and links it works."""
-import contextlib, fcntl, glob, itertools, mmap, os, signal, subprocess, sys
+"""Which writes the mount option `buffered` applies to, and on which hosts and links it works."""
+import contextlib, fcntl, glob, os, random, signal, subprocess, sys
 
-import light_member, outages, streams, trees
+import early_changes, light_member, outages, streams, trees
+from early_changes import OLD, Job
 from harness import check, skip, test, wait_end, wait_until
 from host_clusters import by_role, sent, slow_down
 from hosts import Network
 from lock_users import DIES
 from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
-from unconfirmed import Call, fsync
+from unconfirmed import Call
 
 
-def check_streams_are_complete(c, write_sizes):
+@test(up=False)
+def buffered_streams_are_complete_on_every_host(c):
     streams.up(c)
     for k in c.leader(), c.follower():
-        group = [buffered_stream(c, k, sizes=(size,)) for size in write_sizes]
-        wait_until(lambda: streams.buffered_bytes(c, k) == 0, 10, "idle buffers are sent")
+        group = [buffered_stream(c, k, sizes=(size,)) for size in (4 * KIB, 10001, 128 * KIB)]
+        wait_until(lambda: streams.buffered_bytes(c, k) == 0, 10, "held writes are sent")
         for stream in group:
             stream.start(MIB)
         for stream in group:
@@ -24,18 +26,6 @@ def check_streams_are_complete(c, write_sizes):
             stream.close()
         for stream in group:
             stream.check_complete()
-
-
-@test(up=False)
-def buffered_streams_are_complete_on_every_host(c):
-    check_streams_are_complete(c, (4 * KIB, 10001, 128 * KIB))
-
-
-@test(up=False)
-def streams_of_larger_writes_are_complete_on_every_host(c):
-    """For the thread sanitizer. Writes of 4 KiB are buffered only if the daemon reads each within 4 ms of its reply to
-    the previous one."""
-    check_streams_are_complete(c, (64 * KIB, 100001, 128 * KIB))
 
 
 @test()
@@ -60,76 +50,96 @@ def nothing_is_buffered_without_the_option_or_without_write_behind(c):
     check_unbuffered(1, directory + "/ahead-off")
 
 
-def map_file(s):
-    with open(s.path, "rb") as f:
-        s.mapping = mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)
+def write_through(flags, later_flags=None):
+    def prepare(job):
+        fd = job.fd("file", flags)
+        if later_flags is not None:
+            job.run((fcntl.fcntl, fd, fcntl.F_SETFL, later_flags))
+        return os.write, fd, b"new"
+    return prepare
 
 
-def rewind(s):
-    s.returned = s.call(os.lseek, s.fd, s.returned - KIB, os.SEEK_SET)
-
-
-def reopen(s, flags=0):
-    s.call(os.close, s.fd)
-    s.fd = s.call(os.open, s.path, os.O_WRONLY | flags)
-    s.returned = s.call(os.lseek, s.fd, 0, os.SEEK_END)
-
-
-# After each of these calls, the file is not buffered.
-EXCLUSIONS = {
-    "flock": lambda s: s.call(fcntl.flock, s.fd, fcntl.LOCK_SH),
-    "lockf": lambda s: s.call(fcntl.lockf, s.fd, fcntl.LOCK_EX),
-    "fsync": lambda s: s.call(os.fsync, s.fd),
-    "fdatasync": lambda s: s.call(os.fdatasync, s.fd),
-    "fsync of another descriptor": lambda s: fsync(s.path),
-    "a reader": lambda s: s.call(os.open, s.path, os.O_RDONLY),
-    "a second writer": lambda s: s.call(os.open, s.path, os.O_WRONLY),
-    "F_SETFL O_APPEND": lambda s: s.call(fcntl.fcntl, s.fd, fcntl.F_SETFL, os.O_APPEND),
-    "F_SETFL O_DIRECT": lambda s: s.call(fcntl.fcntl, s.fd, fcntl.F_SETFL, os.O_DIRECT),
-    "mmap": map_file,
-    "a seek": rewind,
-    "opening it with data": reopen,
+# Each function prepares a call of a Job, and returns it.
+NOT_BUFFERED = {
+    "O_RDWR": write_through(os.O_RDWR),
+    "O_APPEND": write_through(os.O_WRONLY | os.O_APPEND),
+    "O_SYNC": write_through(os.O_WRONLY | os.O_SYNC),
+    "O_DSYNC": write_through(os.O_WRONLY | os.O_DSYNC),
+    "O_DIRECT": write_through(os.O_WRONLY | os.O_DIRECT),
+    "F_SETFL O_APPEND": write_through(os.O_WRONLY, os.O_APPEND),
+    "F_SETFL O_DIRECT": write_through(os.O_WRONLY, os.O_DIRECT),
+    "RWF_DSYNC": lambda job: (os.pwritev, job.fd("file"), [b"new"], 0, os.RWF_DSYNC),
+    "chmod": lambda job: job.chmod("file", 0o600),
+    "utime": lambda job: (os.utime, job.fd("file")),
+    "ftruncate": lambda job: (os.ftruncate, job.fd("file"), 1),
 }
 
 
 @test(up=False)
-def only_a_file_that_one_plain_descriptor_fills_is_buffered(c):
-    k, wrong = streams.up(c).follower(), []
+def only_writes_through_a_plain_write_only_descriptor_are_buffered(c):
+    def check_waits(what, prepare):
+        """The writes before and after the call show that its host could reply early."""
+        job = Job(s)
+        call = prepare(job)
+        check(job.await_early().count_early(call) == 0, "a call with %s has returned early" % what)
+        could_be_early = job.is_early()
+        job.service.end()
+        return could_be_early
 
-    def judge(stream, case):
-        if stream.is_buffered():
-            wrong.append(case)
-        stream.close()
-        stream.check_complete()
-
-    for name in "O_RDWR", "O_APPEND", "O_SYNC", "O_DSYNC", "O_DIRECT":
-        flags = os.O_RDWR if name == "O_RDWR" else os.O_WRONLY | getattr(os, name)
-        judge(Stream(c, k, new_directory(c, k) + "/file", flags), name)
-    for name, exclude in EXCLUSIONS.items():
-        early, late = Stream(c, k, new_directory(c, k) + "/file"), buffered_stream(c, k)
-        exclude(late)
-        early.write()
-        exclude(early)
-        if early.is_buffered():
-            wrong.append(name + " at the start")
-        early.close()
-        judge(late, name)
-    check(not wrong, "files are buffered despite: %s" % ", ".join(wrong))
+    with early_changes.scene(streams.up(c)) as s:
+        for what, prepare in NOT_BUFFERED.items():
+            wait_until(lambda: check_waits(what, prepare), 20, "n%d replies early" % s.victim)
 
 
 @test(up=False)
-def only_a_quick_writer_is_buffered(c):
-    del os.environ["PAXFS_TEST_SLOW_STREAMS"]
-    k = streams.up(c).follower()
-    slow, before = Stream(c, k, new_directory(c, k) + "/file"), buffered_writes(c, k)
-    slow.start(rate=256 * KIB)
-    slow.await_progress(200 * KIB)
-    slow.stop()
-    check(buffered_writes(c, k) == before, "a slow stream is buffered")
-    slow.sizes = itertools.repeat(128 * KIB) # one short pause between two writes suffices
-    wait_until(lambda: reopen(slow, os.O_TRUNC) or slow.is_buffered(), 10, "an emptied file is buffered")
-    slow.close()
-    slow.check_complete()
+def short_and_scattered_writes_are_buffered_whoever_else_uses_the_file_on_their_host(c):
+    def is_buffered():
+        offset, new = random.randrange(len(data)), os.urandom(3)
+        data[offset:offset + len(new)] = new
+        return job.count_early(job.overwrite("file", new, offset)) == 1
+
+    outages.need_takeover()
+    with early_changes.scene(streams.up(c)) as s:
+        job, data = Job(s), bytearray(OLD)
+        for what, action in {"its creation": lambda: None,
+                             "fsync": lambda: job.run((os.fsync, job.fd("file"))),
+                             "a reader": lambda: job.fd("file", os.O_RDONLY),
+                             "a second writer": lambda: job.appender("file"),
+                             "flock": lambda: job.run((fcntl.flock, job.fd("file"), fcntl.LOCK_SH)),
+                             "a restart": lambda: outages.restart(c, s.victim)}.items():
+            action()
+            wait_until(is_buffered, 20, "a write is buffered after " + what)
+        job.check_file("file", data)
+
+
+def close_locked(job):
+    job.run((fcntl.lockf, job.fd("file"), fcntl.LOCK_EX))
+    return job.fd("file")
+
+
+# Each function returns a descriptor of a Job.
+CLOSED = {"the written descriptor": lambda job: job.fd("file"),
+          "a descriptor of another file": lambda job: job.fd("other", os.O_RDWR),
+          "a descriptor with a lock": close_locked}
+
+
+@test(up=False, limit=240)
+def a_close_waits_for_earlier_buffered_writes(c):
+    def prepare(job):
+        job.closed = choose(job)
+        return [job.overwrite("file", b"new"), (os.close, job.fd("file", os.O_RDONLY))] # a reader does not wait
+
+    with early_changes.scene(streams.up(c)) as s:
+        for what, choose in CLOSED.items():
+            with early_changes.stranded(s, prepare) as job:
+                job.process.begin(os.close, job.closed)
+                check(trees.read(job.there("file")) == OLD, "the write was not stranded")
+                check(not job.process.has_returned(), "the close of %s has not waited" % what)
+            job.process.result()
+            with outages.pause(c, s.victim):
+                check(trees.read(job.there("file")) == b"new3456789", "the close of %s has overtaken a write" % what)
+            job.service.end()
+            early_changes.rotate(s)
 
 
 @test(up=False)
@@ -146,7 +156,7 @@ def a_light_member_writes_its_buffers_after_a_cut(c):
 def reports_are_readable_while_buffered_data_waits(c):
     with stranded(streams.up(c), 1, 2) as stream:
         waiting = Call("reading the metrics", lambda: streams.buffered_bytes(c, 1)).result()
-        check(stream.returned - stream.visible <= waiting <= 2 * MIB, "paxfs_buffered_bytes is %d" % waiting)
+        check(stream.returned - stream.visible <= waiting <= 5 * MIB, "paxfs_buffered_bytes is %d" % waiting)
     stream.stop()
     stream.close()
 
@@ -227,7 +237,7 @@ def seen_by_backup(host, name):
 
 def check_observers(c, load):
     """Host 2 observes streams of the other follower, within the context load(hosts, stream). That limits the
-    writer's link, and must not pause the stream for long, which would end the buffering."""
+    writer's link."""
     with Network(c, 3) as network:
         hosts, missed = by_role(network), []
         mount_buffered(hosts[1])
@@ -273,7 +283,6 @@ def buffered_writes_are_seen_beside_a_synchronous_write_at_2_mbit(c):
 
 @contextlib.contextmanager
 def after_the_link_falls(hosts, stream):
-    """The window is still that of the fast link, as when any other traffic begins."""
     stream.write(4 * MIB)
     limit_link(hosts[1])
     stream.write(768 * KIB)
@@ -287,7 +296,7 @@ def buffered_writes_are_seen_after_the_link_falls_to_2_mbit(c):
 
 @test(nodes=1, up=False, verify=False, alone=True, limit=240)
 def buffered_writes_are_seen_while_only_the_leader_hears_the_writer(c):
-    """The buffers fill the link's queue on their way to the leader. It can then drop each packet for the observer,
+    """The writes fill the link's queue on their way to the leader. It can then drop each packet for the observer,
     including the retransmissions. This lasts longer than the wait for a reply on a free link."""
     @contextlib.contextmanager
     def load(hosts, stream):
@@ -316,6 +325,7 @@ def check_core_dump(c):
         was_running = program.poll() is None
         outages.crash_daemon(c, k)
         check(wait_end(program, 60) == -signal.SIGSEGV, "the program has not crashed")
+        check(streams.buffered_bytes(c, k) == 0, "the parent is notified before the dump is confirmed")
         core, = glob.glob(c.mnt(k % 3 + 1, name, "core*"))
         check(data in trees.read(core), "the core file lacks a part of the program's memory")
         return was_running
@@ -330,3 +340,8 @@ def a_core_dump_survives_a_daemon_crash_without_the_option(c):
 @test(up=False)
 def a_core_dump_survives_a_daemon_crash_with_the_option(c):
     check_core_dump(streams.up(c))
+
+
+@test(up=False)
+def a_core_dump_survives_a_daemon_crash_with_relaxed(c):
+    check_core_dump(early_changes.up(c))

@@ -12,7 +12,7 @@ from trees import read, write
 
 @contextlib.contextmanager
 def beside_streams(c):
-    """The workloads seldom fill a file themselves, so their calls need other buffers to wait for."""
+    """The workloads seldom fill a file themselves, so their calls need other buffered writes to wait for."""
     def fill(k):
         name = "stream-%d" % next(streams.numbers)
         os.mkdir(c.mnt(k, name))

@@ -3,7 +3,7 @@
 In each round, the leader or a follower fills up to three files, and one event occurs directly after a write:
 
 - An observation on any host must include every returned write.
-- A barrier, such as close, must leave nothing in the buffers. If the host is then reset, no earlier write is missing.
+- A barrier, such as close, must leave no write unconfirmed. If the host is then reset, no earlier write is missing.
 - A fault must discard nothing. Meanwhile, other hosts see a prefix.
 
 Only the rounds that took the buffered path count.
@@ -22,7 +22,7 @@ from unconfirmed import check_no_loss, fsync
 ROUNDS = int(os.environ.get("PAXFS_ROUNDS", 500 if harness.LONG else 0))
 LIMIT_S = 200 + 5 * ROUNDS
 SIZES = 100, 4 * KIB, 4 * KIB, 4097, 8 * KIB, 10 * KIB, 33000
-RARE_SIZES = 1, 128 * KIB, 200 * KIB # the last is too large for a buffer
+RARE_SIZES = 1, 128 * KIB, 200 * KIB, 600 * KIB # the last is too large to share a slot
 BUFFERING_WAIT_S = 1.5 # a host that does not buffer by then has been denied its read lease
 
 
@@ -151,7 +151,7 @@ def unlock(r):
 
 def change(r):
     new = r.side.path + ".new"
-    return r.random.choice((r.side.write, lambda: os.mkdir(new), lambda: os.link(r.side.path, new),
+    return r.random.choice((lambda: os.truncate(r.side.path, 0), lambda: os.mkdir(new), lambda: os.link(r.side.path, new),
                             lambda: os.chmod(r.side.path, 0o600), lambda: os.setxattr(r.side.path, "user.a", b"1")))
 
 
@@ -226,7 +226,7 @@ def disturb(r, fault, k):
             lacked.append(size < returned)
         time.sleep(r.random.uniform(0, 0.3))
 
-    running = r.streams[r.random.randint(0, 1):] # the first may be idle, with its last writes in the buffer
+    running = r.streams[r.random.randint(0, 1):] # the first may be idle, with its last writes unsent
     for stream in running:
         stream.start()
     for stream in running:
@@ -240,7 +240,7 @@ def disturb(r, fault, k):
         stream.await_progress()
     if r.first not in running: # the data must arrive without a further call
         wait_until(lambda: stat(r, r.other)(r.first) == r.first.returned or not buffered_bytes(r.c, r.k), 30,
-                   "the buffer is sent")
+                   "the writes are sent")
     return any(lacked)
 
 

@@ -1,7 +1,8 @@
 """A lack of space fails the write, not the close. Only a late write can be refused, and that is never silent."""
 import errno, fcntl, os
 
-import outages, streams
+import early_changes, outages, streams
+from early_changes import OLD
 from failovers import scene
 from files import error_of
 from harness import check, run, test, wait_until
@@ -9,7 +10,7 @@ from json_outputs import Outputs
 from outages import paxfs, reasons
 from quota_commands import make_exclusive, quota, take
 from streams import KIB, MIB, buffered_stream, stranded
-from unconfirmed import fsync
+from unconfirmed import fsync, read, write
 
 
 def make_quota(c, name, size):
@@ -71,22 +72,22 @@ def await_report(c, stream):
     check(not unseen, "the status lacks %s" % unseen)
 
 
-def check_refused(c, stream, other, remove_cause):
-    """The errors and the report outlast their cause and the daemon."""
+def check_refused(c, stream, other, contents, is_writer_gone=False):
+    """The errors and the report outlast the daemon."""
     await_report(c, stream)
     error_of(stream.stop)
-    remove_cause()
     for interrupt in lambda: None, lambda: outages.crash_daemon(c, stream.k), lambda: paxfs(c, stream.k, "restart"):
         interrupt()
         check(error_of(stream.write), "a later write succeeds")
-        check(error_of(fsync, stream.path), "fsync through a new descriptor succeeds")
+        check(error_of(stream.call, os.fsync, stream.fd), "fsync succeeds")
+        check(is_writer_gone or error_of(fsync, stream.path), "fsync through a new descriptor succeeds")
         await_report(c, stream)
     check(error_of(stream.close), "close succeeds")
-    check(error_of(fsync, stream.path), "fsync succeeds after the close")
+    check(is_writer_gone or error_of(fsync, stream.path), "fsync succeeds after the close")
     for call in os.rename, os.link:
         check(error_of(call, stream.path, stream.path + ".new"), "%s succeeds" % call.__name__)
-    sizes = {stream.prefix(c.mnt(k)) for k in c.members()}
-    check(len(sizes) == 1 and stream.visible <= min(sizes) < stream.returned, "wrong sizes: %s" % sizes)
+    for k in c.members():
+        check(read(c.mnt(k, stream.name)) == contents, "n%d reads refused data" % k)
     check("write_refused" not in reasons(c, other), "another host reports the refusal")
 
 
@@ -104,25 +105,62 @@ def writer_and_other(c):
     return c.follower(), c.leader()
 
 
+def check_late_writes_pass(c, parent):
+    k, other = c.follower(), c.leader()
+    with stranded(c, k, other, parent) as stream:
+        take_space(c.mnt(other, parent))
+    error_of(stream.stop) # its next write may find no space
+    stream.close()
+    stream.check_complete()
+    check("write_refused" not in reasons(c, k), "the status reports a refused write")
+
+
 @test(up=False)
-def a_late_write_to_a_full_quota_is_reported_until_the_file_is_emptied(c):
-    k, other = writer_and_other(c)
-    make_quota(c, "q", 32 * MIB)
-    with stranded(c, k, other, "q") as stream:
-        take_space(c.mnt(other, "q"))
-    check_refused(c, stream, other, lambda: quota("set", c.mnt(other, "q"), "--bytes", "none"))
-    open(stream.path, "w").close()
-    check_report_ends(c, stream)
+def a_quota_that_fills_up_during_an_outage_refuses_no_buffered_write(c):
+    make_quota(streams.up(c), "q", 32 * MIB)
+    check_late_writes_pass(c, "q")
 
 
 @test(up=False, limit=300)
-def a_late_write_to_a_full_cluster_is_reported_until_the_file_is_removed(c):
-    k, other = writer_and_other(c.give_disks(outages.WRITE_BEHIND_DISK))
+def a_cluster_that_fills_up_during_an_outage_refuses_no_buffered_write(c):
+    check_late_writes_pass(streams.up(c.give_disks(outages.WRITE_BEHIND_DISK)), "")
+
+
+def check_newer_data_stays(c, end_report):
+    k, other = writer_and_other(c)
     with stranded(c, k, other) as stream:
-        take_space(c.mnt(other))
-    check_refused(c, stream, other, lambda: os.truncate(c.mnt(other, "ballast"), 0))
-    os.unlink(stream.path)
+        write(c.mnt(other, stream.name), b"newer", os.O_TRUNC)
+    check_refused(c, stream, other, b"newer")
+    end_report(stream.path)
     check_report_ends(c, stream)
+
+
+@test(up=False)
+def a_late_write_after_newer_data_is_reported_until_the_file_is_emptied(c):
+    check_newer_data_stays(c, lambda path: open(path, "w").close())
+
+
+@test(up=False)
+def a_late_write_after_newer_data_is_reported_until_the_file_is_removed(c):
+    check_newer_data_stays(c, os.unlink)
+
+
+@test(up=False)
+def a_waiting_close_reports_a_write_that_is_refused_late(c):
+    def prepare(job):
+        job.run(*[(fcntl.lockf, job.fd("file"), fcntl.LOCK_EX)] * has_lock)
+        return [job.overwrite("file", b"late")]
+
+    with early_changes.scene(streams.up(c)) as s:
+        for has_lock in False, True: # that close is an unlock too
+            with early_changes.stranded(s, prepare) as job:
+                job.process.begin(os.close, job.fd("file"))
+                write(job.there("file"), b"new")
+            code = job.process.errno()
+            check(code == errno.ESTALE, "the close has ended with %s" % errno.errorcode.get(code, "success"))
+            job.check_refused("file")
+            job.check_file("file", b"new" + OLD[3:])
+            early_changes.rotate(s)
 
 
 @test(up=False)
@@ -131,8 +169,10 @@ def a_late_write_to_an_exclusive_quota_is_reported_until_another_host_removes_th
     make_exclusive(c, k, "q")
     with stranded(c, k, other, "q") as stream:
         take(c, other, "q", "--force")
-    check_refused(c, stream, other, lambda: quota("share", c.mnt(other, "q")))
-    check(stream.prefix(c.mnt(other)) == stream.visible, "the previous owner has changed the file")
+        contents = read(c.mnt(other, stream.name))
+    await_report(c, stream)
+    quota("share", c.mnt(other, "q"))
+    check_refused(c, stream, other, contents, is_writer_gone=True)
     os.unlink(c.mnt(other, stream.name))
     check_report_ends(c, stream)
 
@@ -142,7 +182,7 @@ def stop_warns_of_unconfirmed_data(c):
     k, other = writer_and_other(c)
     with stranded(c, k, other) as stream:
         output = paxfs(c, k, "stop").output
-    check("can lose their ends" in output, "there is no warning: %s" % output)
+    check("they can be lost" in output, "there is no warning: %s" % output)
     check(error_of(stream.stop), "the writer got no error")
     stream.abandon()
 
@@ -154,8 +194,11 @@ def check_service_fence(c):
     lock.call(fcntl.flock, lock.fd, fcntl.LOCK_EX)
     with stranded(c, k, other) as stream:
         run("flock", c.mnt(other, "lock"), "true")
-    check_refused(c, stream, other, lock.abandon)
-    check(stream.prefix(c.mnt(other)) == stream.visible, "the fenced service has changed the file")
+        contents = read(c.mnt(other, stream.name))
+    await_report(c, stream)
+    check(error_of(fsync, stream.path), "fsync succeeds during the fence")
+    lock.abandon()
+    check_refused(c, stream, other, contents, is_writer_gone=True)
     paxfs(c, k, "ahead", "acknowledge")
     check_report_ends(c, stream)
 
@@ -195,6 +238,7 @@ def a_late_write_of_a_fenced_host_is_refused(c):
     c.mount_with(k, "buffered")
     buffered_stream(c, k).close()
     check(stream.prefix(c.mnt(k)) == stream.visible, "the fenced host has changed the file")
-    check(error_of(fsync, stream.path), "fsync succeeds on the new mount")
+    fsync(stream.path) # its writer is gone
+    check(error_of(os.rename, stream.path, stream.path + ".new"), "rename succeeds on the new mount")
     paxfs(c, k, "ahead", "acknowledge")
     check_report_ends(c, stream)

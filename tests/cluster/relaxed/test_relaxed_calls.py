@@ -4,12 +4,14 @@ import errno, fcntl, os, subprocess, tempfile
 import early_changes, file_changes, outages, sqlite_programs
 from early_changes import OLD, Job, append_until_error, await_drained, counter, early_count, lines, perform, rotate, scene, stranded
 from files import KIB, MIB, mode_of, read
-from harness import PAXFS, check, run, test, wait_until
+from harness import PAXFS, check, run, skip, test, wait_until
+from kernels import kernel
 from quota_commands import quota
 from snapshots import snapshot
 
 MTIME = 1700000000
 USER = 4321
+RWF_NOAPPEND = 0x20
 
 
 def terms_ended(c):
@@ -78,6 +80,11 @@ def after_rename_to_wal(job):
     return job.overwrite("renamed-wal", b"new")
 
 
+def large_copy(job):
+    job.run((os.write, job.fd("source", os.O_RDWR), bytes(200 * KIB)))
+    return os.copy_file_range, job.fd("source", os.O_RDWR), job.fd("copy"), 200 * KIB, 0, 1
+
+
 def closed_file(job, name):
     job.run((file_changes.write, job.here(name), OLD))
     return job.here(name)
@@ -107,7 +114,7 @@ BARRIERS = {
     "an append to FILE-wal": lambda job: job.append("appended-wal", b"new"),
     "a write to a file that was renamed to FILE-wal": after_rename_to_wal,
     "msync": through_mapping,
-    "copy_file_range": lambda job: (os.copy_file_range, job.fd("source", os.O_RDWR), job.fd("copy"), len(OLD), 0, 1),
+    "copy_file_range of a large file": large_copy,
     "ftruncate": lambda job: (os.ftruncate, job.fd("truncated"), 1),
     "fallocate": lambda job: (os.posix_fallocate, job.fd("allocated"), 0, 4 * KIB),
     "setxattr": lambda job: (os.setxattr, job.fd("marked"), "user.a", b"1"),
@@ -190,14 +197,29 @@ def nothing_is_early_without_the_option_or_without_write_behind(c):
         check(early_count(c, s.victim) == before, "a write is early " + what)
 
     with scene(c) as s:
-        for options in "rw", "buffered":
-            wait_until(lambda: check_waits(options), 20, "the changes use write-behind")
+        wait_until(lambda: check_waits("rw"), 20, "the changes use write-behind")
         wait_until(lambda: is_early_with(s, "relaxed,buffered")[0], 20, "a change is early with both options")
         c.mount_with(s.victim, "relaxed,sync")
         check_synchronous("with the option sync")
         c.mount_with(s.victim, "relaxed")
         outages.paxfs(c, s.victim, "ahead", "off")
         check_synchronous("without write-behind")
+
+
+@test(up=False)
+def an_early_write_with_rwf_noappend_goes_to_its_offset(c):
+    def check_writes():
+        job = Job(s)
+        fd = job.appender("file")
+        calls = [(os.pwritev, fd, [data], offset, RWF_NOAPPEND) for data, offset in ((b"end", 10), (b"xy", 3), (b"far", 15))]
+        count = job.await_early().count_early(*calls, job.append("file", b"tail"), (os.pwrite, fd, b"!", 0))
+        job.check_file("file", b"012xy56789end\0\0fartail!")
+        return count == len(calls) + 2
+
+    if kernel() < (6, 9):
+        skip("needs RWF_NOAPPEND (Linux 6.9)")
+    with scene(c) as s:
+        wait_until(check_writes, 20, "all writes are early")
 
 
 # ---- during a cut

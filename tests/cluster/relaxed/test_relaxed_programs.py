@@ -1,22 +1,23 @@
 """Real programs, and the workloads of other tests, with the mount option `relaxed`.
 
-The tests of speed count the slots that were not early. Each of them costs its program at most one round trip."""
+The tests of speed count the changes and syncs that were not early. Each of them costs its program a round trip."""
 import contextlib, io, os, random, sqlite3, tarfile
 
 import early_changes, harness, light_member, memory, outages
 from early_changes import early_count, early_total
 from files import mode_of, read, write
 from harness import TESTS, check, note, run, test
+from sqlite_users import requests
 from unconfirmed import fsync
+
+CHANGES = ("write", "copy_file_range", "setattr", "setxattr", "removexattr", "fallocate", "create", "mknod", "mkdir", "link",
+           "symlink", "rename", "unlink", "rmdir", "fsync")
 
 
 def count_waits(c, k, action):
-    def slot():
-        os.utime(c.mnt(k)) # a synchronous change, which returns when all earlier ones are applied
-        return int(read(c.mnt(k, ".paxfs", "slot")))
-    before = slot() - early_count(c, k)
+    before = requests(c, k, *CHANGES) - early_count(c, k)
     action()
-    return slot() - early_count(c, k) - before
+    return requests(c, k, *CHANGES) - early_count(c, k) - before
 
 
 def check_waits(c, k, limit, prepare):
@@ -28,9 +29,9 @@ def check_waits(c, k, limit, prepare):
         action = prepare(c.claim(k, name))
         counts.append(count_waits(c, k, action))
         if counts[-1] <= limit:
-            note("%d slots were not early" % counts[-1])
+            note("%d calls were not early" % counts[-1])
             return name
-    raise harness.Failed("more than %d slots were not early: %s" % (limit, counts))
+    raise harness.Failed("more than %d calls were not early: %s" % (limit, counts))
 
 
 @test(up=False)
@@ -75,6 +76,26 @@ def tar_waits_about_once_per_file(c):
         for name, data in files.items():
             path = c.mnt(k % 3 + 1, top, name)
             check((read(path), mode_of(path), os.stat(path).st_mtime) == (data, 0o664, 1700000000), name + " is wrong")
+
+
+@test(up=False)
+def a_copy_within_the_mount_waits_once_per_file(c):
+    def prepare(directory):
+        os.mkdir(directory + "/template")
+        for name, data in files.items():
+            write(os.path.join(directory, "template", name), data)
+        return lambda: copy_all(directory)
+
+    def copy_all(directory):
+        for name, data in files.items():
+            with open(os.path.join(directory, "template", name), "rb") as source, open(directory + "/" + name, "xb") as copy:
+                check(os.copy_file_range(source.fileno(), copy.fileno(), len(data)) == len(data), "a short copy")
+
+    files = {"f%d" % i: random.randbytes(3000) for i in range(60)}
+    k = early_changes.up(c).follower()
+    top = check_waits(c, k, 1.3 * len(files), prepare)
+    for name, data in files.items():
+        check(read(c.mnt(k % 3 + 1, top, name)) == data, name + " is wrong")
 
 
 # ---- the workloads of other tests

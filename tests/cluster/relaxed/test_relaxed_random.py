@@ -1,4 +1,4 @@
-"""The contract of the mount option `relaxed`, under random calls and faults.
+"""The contract of the mount options `relaxed` and `buffered`, under random calls and faults.
 
 In each round, one process on one host performs a random script: appends, overwrites, changes of modes, renames of files
 that it has written, syncs, unlocks, and commits and checkpoints of SQLite. An outage begins in the middle of the script.
@@ -10,6 +10,8 @@ that it has written, syncs, unlocks, and commits and checkpoints of SQLite. An o
 4. After the outage, the script continues. The files, the errors of the steps and the refusals in the status must equal
    those of a model, and the database must have every commit.
 
+Most writes continue the previous one of their file, so that the host joins them. With `buffered`, only overwrites are early.
+
 PAXFS_ROUNDS=N  at least N rounds (--long: 300; default: each kind of interference twice)
 PAXFS_SEED=N    the same random choices as an earlier run; the timing still differs"""
 import collections, contextlib, copy, errno, fcntl, mmap, os, random, shutil, signal, sqlite3, time
@@ -20,6 +22,7 @@ from failovers import Scene
 from file_changes import open_locked, read
 from files import KIB, MIB, mode_of, write
 from harness import Failed, check, check_in_time, note, now, test, wait_until
+from joined_writes import find_joined
 from quota_commands import quota
 from services import Exited, Services
 from unconfirmed import LEASE_S, check_no_loss
@@ -35,7 +38,7 @@ FILES = "log", "table", "mixed", "draft"
 NOT_RUN, SQLITE_ERROR = -1, -2 # outcomes of a step, in addition to 0 and an errno
 
 Step = collections.namedtuple("Step", "kind file data number", defaults=(None, b"", 0))
-EARLY = "append", "overwrite", "chmod"
+CHANGES = "append", "overwrite", "chmod"
 BARRIERS = "sync", "truncate", "publish", "relock", "commit"
 FAIL_AFTER_REFUSAL = "append", "overwrite", "sync", "close", "publish"
 SQLITE = "commit", "hold_back", "checkpoint"
@@ -44,8 +47,11 @@ SQLITE = "commit", "hold_back", "checkpoint"
 class Script:
     """The steps of a round. The outage begins after `before` steps, or with the step `interrupt` that ends the burst."""
 
-    def __init__(self, rng, only_appends):
-        self.random, self.steps, self.has_draft = rng, [], True
+    def __init__(self, rng, is_buffered, only_appends):
+        self.random, self.steps, self.has_draft, self.is_buffered = rng, [], True, is_buffered
+        self.early_kinds = ("overwrite",) if is_buffered else CHANGES
+        self.barriers = BARRIERS + (("append", "chmod", "close") if is_buffered else ())
+        self.ends = dict.fromkeys(FILES, len(OLD)) # of the latest overwrites
         self.add_any(rng.randint(5, 30))
         self.steps += [Step("hold_back", number=rng.randrange(ROWS // 2)), Step("sync", "log")]
         self.add_early(rng.choice((0, 0, 5)))
@@ -54,7 +60,8 @@ class Script:
             self.steps += [self.early("append", "log") for _ in range(70)]
         else:
             self.add_early(rng.choice((5, 30, 70)))
-        self.steps += [Step("checkpoint", data="PASSIVE")]
+        if not is_buffered:
+            self.steps += [Step("checkpoint", data="PASSIVE")]
         self.steps += [self.early(kind, name) for kind, name in rng.sample(
             [("append", "log"), ("overwrite", "table"), ("overwrite", "mixed"), ("overwrite", "draft"), ("chmod", "table")], 5)]
         self.steps += [Step("interrupt")]
@@ -70,10 +77,19 @@ class Script:
     def file(self):
         return self.random.choice(FILES if self.has_draft else FILES[:-1])
 
-    def early(self, kind, name):
+    def change(self, kind, name):
         if kind == "chmod":
             return Step(kind, name, number=0o600 | self.random.randrange(0o100))
-        return Step(kind, name, self.random.randbytes(self.random.choice(SIZES)), self.random.randrange(20000))
+        data = self.random.randbytes(self.random.choice(SIZES))
+        if kind == "append":
+            return Step(kind, name, data)
+        offset = self.ends[name] if name == "log" or self.random.random() < 0.6 else self.random.randrange(20000)
+        self.ends[name] = offset + len(data)
+        return Step(kind, name, data, offset)
+
+    def early(self, kind, name):
+        """With `buffered`, the log grows by overwrites at its end."""
+        return self.change(kind if kind in self.early_kinds else "overwrite", name)
 
     def add_early(self, count):
         for _ in range(count):
@@ -82,6 +98,8 @@ class Script:
             self.steps.append(self.early(self.random.choice(kinds), name))
 
     def barrier(self):
+        if self.is_buffered and self.random.random() < 0.3:
+            return self.change(self.random.choice(("append", "chmod")), "mixed")
         return self.random.choice((Step("sync", self.file()), Step("truncate", "mixed", number=self.random.randrange(1, 9000)),
                                    Step("relock"), Step("commit", number=self.random.randrange(ROWS))))
 
@@ -307,7 +325,7 @@ def only_read(r):
 
 def change_data(r, kind, names):
     for name in names:
-        step = script.early(kind, name)
+        step = script.change(kind, name)
         with open(r.job.there(r.model.names[name]), "ab" if kind == "append" else "r+b", 0) as f:
             f.seek(step.number)
             f.write(step.data)
@@ -352,7 +370,6 @@ def fill_quota(r):
     r.is_full = True
 
 
-INTERFERENCES = only_read, overwrite, append, rename_and_chmod, write_to_database, fence, fill_quota
 OUTAGES = cut, cut, cut, deafness, pause, daemon_down
 CRASHES = None, "during the outage", "during late writes"
 
@@ -360,7 +377,8 @@ CRASHES = None, "during the outage", "during late writes"
 class Round:
     def __init__(self, c, services, k, number, rng, crash):
         global script, outcomes
-        script = Script(rng, only_appends=crash == "during late writes") # only an append shows that it was repeated
+        script = Script(rng, c.mount_options == "buffered",
+                        only_appends=crash == "during late writes") # only an append shows that it was repeated
         outcomes = memoryview(mmap.mmap(-1, 4 * len(script.steps))).cast("i")
         for index in range(len(outcomes)):
             outcomes[index] = NOT_RUN
@@ -394,7 +412,7 @@ class Round:
         os.utime(self.s.there("")) # follows all slots that a previous leader has left undecided
         found, self.returned = read_files(self.job.there()), self.count_returned()
         check(not any(outcomes[:self.returned]), "steps have failed without a cause: %s" % outcomes.tolist())
-        least = 1 + max(i for i, step in enumerate(script.steps[:self.returned]) if step.kind in BARRIERS)
+        least = 1 + max(i for i, step in enumerate(script.steps[:self.returned]) if step.kind in script.barriers)
         model, self.prefix = Model(), None
         for count, step in enumerate(script.steps[:self.returned + 1], 1): # the last one is in progress
             model.apply(step)
@@ -403,6 +421,12 @@ class Round:
                 self.longest_prefix = count
         check(self.prefix, "another host finds no prefix of %d to %d steps: %s" % (
             least, self.returned + 1, differences(found, model.files())))
+
+    def count_joined(self):
+        for name in FILES:
+            writes = [step for step in script.steps[:self.prefix] if step.file == name and step.data]
+            for index in find_joined(self.c, self.s.other, [step.data for step in writes]):
+                self.counts["joined %ss" % writes[index].kind] += 1
 
     def watch(self, crash):
         """Until the script ends, another host checks that the renamed file is whole as soon as it has its new name."""
@@ -437,14 +461,15 @@ class Round:
         for index, step in list(enumerate(script.steps))[prefix:]:
             outcome = outcomes[index]
             if index < late_end:
-                if step.kind in EARLY:
+                if step.kind in script.early_kinds:
                     cause = "fences" if model.is_fenced else "newer data"
                     counts["late changes" if model.apply_late(step) else "changes refused for " + cause] += 1
                     counts["late appends after another host's"] += step.file == "log" and "log" in model.newer_data
                 counts["late checkpoints"] += step.kind == "checkpoint"
             elif outcome == 0:
-                must_fail = step.file in model.refused and step.kind in FAIL_AFTER_REFUSAL and (step.kind != "close" or index > late_end)
-                if must_fail or (model.is_fenced and step.kind in (*EARLY, "truncate", "publish", "commit")):
+                must_fail = step.file in model.refused and step.kind in FAIL_AFTER_REFUSAL and (
+                    step.kind != "close" or script.is_buffered or index > late_end)
+                if must_fail or (model.is_fenced and step.kind in (*CHANGES, "truncate", "publish", "commit")):
                     problems.append("step %d, %s %s, has succeeded after a refusal or fence" % (index, step.kind, step.file))
                 model.apply(step)
             elif outcome != NOT_RUN:
@@ -486,6 +511,7 @@ class Round:
         late_before = late_count(self.c, self.k)
         with outage(self):
             self.find_prefix()
+            self.count_joined()
             interfere(self)
             if crash == "during the outage" and outage in (cut, deafness):
                 self.counts["crashes with early changes"] += counter(self.c, self.k, "early_unconfirmed") > 0
@@ -513,7 +539,7 @@ def renew_cluster(c):
     c.check_no_assertion()
     check_no_loss(c)
     c.down()
-    outages.prepare(early_changes.up(c))
+    outages.prepare(c.up())
 
 
 # The situations that each kind of interference must produce. A round is repeated until it has.
@@ -521,21 +547,21 @@ AIMS = {only_read: ["late changes", "renames after late writes"], overwrite: ["c
         append: ["late appends after another host's"], rename_and_chmod: ["late changes"],
         write_to_database: ["refused checkpoints"], fence: ["changes refused for fences"],
         fill_quota: ["late changes in a full quota"]}
-SITUATIONS = [aim for aims in AIMS.values() for aim in aims] + [
-    "late checkpoints", "crashes with early changes", "crashes during late appends"]
+BUFFERED_AIMS = {**AIMS, append: ["changes refused for newer data"]}
+del BUFFERED_AIMS[write_to_database] # SQLite opens its files with O_RDWR
+SITUATIONS = ["joined overwrites", "crashes with early changes", "crashes during late appends"]
 
 
-@test(up=False, limit=LIMIT_S)
-def early_changes_keep_their_promises_under_random_faults(c):
+def campaign(c, aims, situations):
     outages.need_takeover()
-    outages.prepare(early_changes.up(c))
+    outages.prepare(c)
     rng, counts = random.Random(random.getrandbits(64)), collections.Counter()
-    hosts, kinds, interferences, crashes = (seeds.Deck(rng, cards) for cards in (c.members(), OUTAGES, INTERFERENCES, CRASHES))
-    count = max(2 * len(INTERFERENCES), ROUNDS)
+    hosts, kinds, interferences, crashes = (seeds.Deck(rng, cards) for cards in (c.members(), OUTAGES, tuple(aims), CRASHES))
+    count = max(2 * len(aims), ROUNDS)
     with Services() as services:
-        for number in seeds.rounds(count, counts, SITUATIONS):
+        for number in seeds.rounds(count, counts, sum(aims.values(), situations)):
             outage, interfere, crash = kinds.draw(), interferences.draw(), crashes.draw()
-            if missed := [kind for kind in INTERFERENCES if number >= count and not all(counts[aim] for aim in AIMS[kind])]:
+            if missed := [kind for kind in aims if number >= count and not all(counts[aim] for aim in aims[kind])]:
                 outage, interfere = cut, missed[0]
             elif number >= count:
                 outage = cut # in the other outages, most changes arrive in time
@@ -560,3 +586,13 @@ def early_changes_keep_their_promises_under_random_faults(c):
     for deck in hosts, kinds, interferences, crashes:
         deck.check_drawn()
     note(", ".join("%d %s" % (n, what) for what, n in sorted(counts.items())))
+
+
+@test(up=False, limit=LIMIT_S)
+def early_changes_keep_their_promises_under_random_faults(c):
+    campaign(early_changes.up(c), AIMS, SITUATIONS + ["joined appends", "late checkpoints"])
+
+
+@test(up=False, limit=LIMIT_S)
+def buffered_writes_keep_their_promises_under_random_faults(c):
+    campaign(early_changes.up(c, "buffered"), BUFFERED_AIMS, SITUATIONS)

@@ -93,8 +93,6 @@ class Lane:
         self.reports = os.path.join(self.temp, "tsan")
         os.environ["TSAN_OPTIONS"] = "log_path=%s suppressions=%s second_deadlock_stack=1" % (
             self.reports, os.path.join(CLUSTER, "support", "tsan.supp"))
-        # On a busy machine, a test cannot keep up the rate that the mount option `buffered` requires.
-        os.environ["PAXFS_TEST_SLOW_STREAMS"] = "1"
 
     def take_reports(self):
         """The new reports of the thread sanitizer."""

@@ -1,4 +1,4 @@
-"""Files that are filled quickly with small writes, for the tests of the mount option `buffered`."""
+"""Files that are filled with small writes, for the tests of the mount option `buffered`."""
 import concurrent.futures, contextlib, ctypes, itertools, os, random, time
 
 from harness import PATIENCE, Failed, check, check_in_time, wait_until
@@ -44,11 +44,11 @@ class Stream:
     """A new file on node @k. `returned` counts the bytes whose writes have returned.
 
     Its calls run in a thread with a private descriptor table. Otherwise every command that the test starts would
-    inherit the descriptor and close it, which sends the buffers."""
+    inherit the descriptor and close it, which waits for the buffered writes."""
 
     def __init__(self, c, k, name, flags=os.O_WRONLY, sizes=(4 * KIB,)):
         self.c, self.k, self.name, self.path = c, k, name, c.mnt(k, name)
-        self.sizes, self.pattern = itertools.cycle(sizes), random.Random(name).randbytes(PERIOD) * 2
+        self.sizes, self.pattern = itertools.cycle(sizes), random.Random(name).randbytes(PERIOD) * 4
         self.returned, self.is_running, self.background = 0, False, None
         self.thread = concurrent.futures.ThreadPoolExecutor(1)
         check(self.call(ctypes.CDLL(None).unshare, CLONE_FILES) == 0, "cannot unshare the descriptor table")
@@ -71,10 +71,9 @@ class Stream:
         self.call(loop, self.returned + size)
 
     def is_buffered(self):
-        """Writes enough for buffering to begin. No other stream of the host may be running."""
-        self.write(160 * KIB)
+        """Whether any of the next writes returns early. No other stream of the host may be running."""
         before = buffered_writes(self.c, self.k)
-        self.write(160 * KIB)
+        self.write(320 * KIB)
         return buffered_writes(self.c, self.k) > before
 
     def start(self, size=6 * MIB, rate=6 * MIB):
