@@ -5,7 +5,7 @@ import harness, outages, releases, streams
 from files import error_of
 from harness import check, run, test, wait_until
 from streams import KIB, MIB, buffered_stream, stranded
-from unconfirmed import check_no_loss
+from unconfirmed import check_no_loss, is_soon, read
 
 
 def old_cluster(c):
@@ -57,6 +57,24 @@ def a_restart_is_refused_while_the_last_release_has_stranded_buffers(c):
     stream.await_progress()
     wait_until(lambda: outages.paxfs(c, k, "restart", expect=None).code == 0, 30, "the restart succeeds")
     check_continues(u, stream)
+
+
+@test(up=False, limit=240)
+def a_restart_directly_after_a_stranded_buffer_is_refused(c):
+    def is_refused():
+        stream = buffered_stream(c, k)
+        with outages.cut(c, k):
+            writing = stream.thread.submit(os.write, stream.fd, b"last")
+            if is_stranded := is_soon(writing.done):
+                outages.paxfs(c, k, "restart", "--timeout", 0, expect=1)
+        streams.result(writing)
+        stream.close()
+        check(read(c.mnt(u.leader, stream.name))[stream.returned:] == b"last", "the write is lost")
+        return is_stranded
+
+    u = old_cluster(c)
+    k = u.restarted
+    wait_until(is_refused, 30, "a write returns during a cut")
 
 
 @test(up=False, limit=240)
