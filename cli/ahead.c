@@ -59,11 +59,13 @@ static void mention_relaxed(const char *state_dir)
     const msgpack_object *ahead = admin_get(&status.result, "ahead");
     char why_not[32];
     admin_get_text(ahead, "why_not", why_not, sizeof why_not, "");
-    bool has_effect = admin_get_bool(admin_get(&status.result, "mount"), "relaxed", false) &&
-                      admin_get_bool(ahead, "on", false) && why_not[0] == '\0';
+    const msgpack_object *mount = admin_get(&status.result, "mount");
+    bool has_option =
+        admin_get_bool(mount, "relaxed", false) || admin_get_bool(mount, "buffered", false);
+    bool has_effect = has_option && admin_get_bool(ahead, "on", false) && why_not[0] == '\0';
     if (has_effect || admin_get_u64(ahead, "early_unconfirmed", 0) > 0)
-        puts(
-            "But with the option relaxed, a crash of this host can lose its last unsynced writes.");
+        puts("But with the option relaxed or buffered, a crash of this host can lose its last "
+             "unsynced writes.");
     admin_response_deinit(&status);
 }
 

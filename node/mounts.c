@@ -62,6 +62,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->is_parallel = m->is_parallel;
     e->layout = TAKEOVER_LAYOUT | (m->is_buffered ? TAKEOVER_IS_BUFFERED : 0);
     takeover_floor_mark(e);
+    memset(e->cores, 0, sizeof e->cores);
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     if (m->is_relaxed || m->is_buffered) /* its early changes can outlast the mount */
         holding_stay();
@@ -127,6 +128,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
         .open_files = h->takeover ? &h->takeover->open_files : NULL,
         .current_pages = h->takeover ? h->takeover->current_pages : NULL,
+        .cores = h->takeover ? h->takeover->cores : NULL,
         .lost_pages = h->takeover ? &h->takeover->lost_pages : NULL,
         .is_direct = m->is_direct,
         .caches_pages = m->caches_pages,

@@ -63,7 +63,7 @@ static void warn_of_refusals(const msgpack_object *status)
 {
     char code[32], text[512];
     const msgpack_object_array *reasons = admin_get_array(status, "reasons");
-    if (admin_get_u64(admin_get(status, "ahead"), "refused_late_files", 0) == 0)
+    if (admin_get_u64(admin_get(status, "ahead"), "refused_files", 0) == 0)
         return;
     for (uint32_t i = 0; i < reasons->size; i++) {
         admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
@@ -85,7 +85,8 @@ void can_stop_warn_of_unmount(const char *state_dir, bool is_synced)
         return;
     warn_of_refusals(&status.result);
     if (!is_synced && has_unconfirmed_early_changes(&status.result))
-        complain("warning: writes have returned that no majority has "
+        complain("warning: with the option relaxed or buffered, writes have returned that no "
+                 "majority has "
                  "confirmed; do not stop or restart the daemon until it has sent them");
     admin_response_deinit(&status);
 }
@@ -108,7 +109,8 @@ void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object 
 {
     warn_of_refusals(status);
     if (has_unconfirmed_early_changes(status) && are_early_changes_stranded(state_dir))
-        complain("warning: writes have returned that no majority has "
+        complain("warning: with the option relaxed or buffered, writes have returned that no "
+                 "majority has "
                  "confirmed, and they can be lost; after the next start, look for refused files in "
                  "%s, and for the events write_refused in the daemon's log",
                  COMMAND("status"));

@@ -1,7 +1,7 @@
 /* fs/apply/apply_late.h: changes that are applied after the end of their claim generation
  * (docs/internals/early-changes.md).
  *
- * With the mount option `relaxed`, a call can return before a majority has its change. If an outage
+ * A call can return early, before a majority has its change. If an outage
  * then ends the generation, the host submits the change again as a late change (struct fs_late).
  * The record of the generation continues to count its changes, so each is applied once and in
  * order.

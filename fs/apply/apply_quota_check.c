@@ -11,7 +11,6 @@
 #include <errno.h>
 
 #include "fs/store/chunk.h"
-#include "fs/writebehind/write_buffer.h"
 #include "migrate/old_rules.h"
 
 enum { BLOCK_SIZE = 4096 }; /* the unit in which a chunk adds to st_blocks */

@@ -130,6 +130,7 @@ struct frontend_config {
     struct open_files_memory *open_files;  /* NULL without `kept` */
     struct current_pages *current_pages;   /* one for each held outcome; NULL without `kept` */
     struct lost_pages_memory *lost_pages;  /* NULL without `kept` */
+    _Atomic uint64_t *cores;               /* KEPT_CORES_MAX handles; NULL without `kept` */
     struct refusals *refusals;               /* the node's */
     struct exchange *exchange;             /* the node's */
     bool is_buffered, is_parallel;         /* the mount options */

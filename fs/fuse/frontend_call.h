@@ -190,7 +190,7 @@ void call_submit_unlock(struct call *c);
 struct request_early call_descriptor(uint64_t ino, uint64_t handle);
 /* Any thread. Returns the errno of data that the descriptor has lost, or 0. */
 int call_descriptor_error(const struct frontend *f, uint64_t ino, uint64_t handle);
-/* Any thread. Stands for the changes that have returned early (option `relaxed`) up to now. */
+/* Any thread. Stands for the changes that have returned early up to now. */
 uint64_t calls_last_returned(const struct frontend *f);
 /* Any thread. A majority lacks one of those changes, which may still be written late. */
 bool calls_are_unconfirmed(const struct frontend *f, uint64_t last_returned);

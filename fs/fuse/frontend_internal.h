@@ -263,7 +263,6 @@ struct frontend {
     struct replay_state replay;
     struct open_files *open_files;
     struct lost_pages lost_pages;
-    _Atomic uint64_t cores[16]; /* the handles of core dumps; 0: free (fs/fuse/ops/early.h) */
     struct uring_guard uring_guard;
     struct doubted_sizes doubted_sizes; /* for fs/fuse/ops/append.h */
     struct snapshot_use snapshot_use;

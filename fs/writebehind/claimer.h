@@ -11,9 +11,9 @@
  *                nevertheless ends without it, which takes simultaneous faults, it is lost.
  *   applied      the store has it, and it leaves the queue.
  *
- * With the mount option `relaxed`, an unconfirmed change can also be *returned*: its call has
- * returned early. If the generation ends, such changes stay in the queue until they are written
- * late (docs/internals/early-changes.md).
+ * An unconfirmed change can also be *returned*: its call has returned early. If the generation
+ * ends, such changes stay in the queue until they are written late
+ * (docs/internals/early-changes.md).
  *
  * This module decides which changes may use write-behind, which calls wait for them, and when to
  * claim and to yield. It knows changes by number only; write_buffer.h has their contents. The names

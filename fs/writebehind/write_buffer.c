@@ -182,7 +182,9 @@ static void set_extent(struct write_buffer *b, const struct write_buffer_extent 
 {
     b->extent = *extent;
     atomic_store(&b->has_changes, !is_empty(extent));
-    atomic_store(&b->confirmed_position, position_of(extent->generation, extent->confirmed));
+    /* After a lost log, it is not known yet whether the cluster has the changes. */
+    atomic_store(&b->confirmed_position,
+                 extent->former_node ? 0 : position_of(extent->generation, extent->confirmed));
     atomic_store(&b->returned_position, position_of(extent->generation, extent->returned));
 }
 

@@ -243,7 +243,7 @@ void host_apply_decided(struct host *h)
 
 bool host_is_relaxed(const struct host *h)
 {
-    return h->mount.frontend && h->mount.is_relaxed;
+    return h->mount.frontend && (h->mount.is_relaxed || h->mount.is_buffered);
 }
 
 void host_send_status(struct host *h)

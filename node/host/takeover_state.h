@@ -87,6 +87,7 @@ struct takeover_state {
     uint64_t floor;         /* node/takeover_floor.h */
     bool knows_cache_pages; /* false if the last release has made or served the mount */
     bool caches_pages;      /* the mount option */
+    _Atomic uint64_t cores[KEPT_CORES_MAX]; /* the handles of core dumps; 0: free */
 };
 static_assert(offsetof(struct takeover_state, floor) % alignof(struct takeover_state) == 0,
               "the last release would not erase a field in its padding");

@@ -27,16 +27,16 @@ static bool begins_core(const struct fs_command *write, int flags, pid_t thread)
 
 static bool is_core(struct frontend *f, uint64_t handle)
 {
-    for (size_t i = 0; handle != 0 && i < ARRAY_COUNT(f->cores); i++)
-        if (atomic_load(&f->cores[i]) == handle)
+    for (size_t i = 0; f->config.cores && handle != 0 && i < KEPT_CORES_MAX; i++)
+        if (atomic_load(&f->config.cores[i]) == handle)
             return true;
     return false;
 }
 
 static void replace_core(struct frontend *f, uint64_t handle, uint64_t new_handle)
 {
-    for (size_t i = 0; i < ARRAY_COUNT(f->cores); i++)
-        if (atomic_compare_exchange_strong(&f->cores[i], &(uint64_t){handle}, new_handle))
+    for (size_t i = 0; f->config.cores && i < KEPT_CORES_MAX; i++)
+        if (atomic_compare_exchange_strong(&f->config.cores[i], &(uint64_t){handle}, new_handle))
             return;
 }
 
@@ -102,15 +102,16 @@ static void on_flushed(struct request *request, int error, const struct fs_outco
  * this host, and an outage would block those of .paxfs. */
 static bool must_wait(struct frontend *f, uint64_t handle)
 {
-    return handle_is_writable(handle) && (!f->config.is_relaxed || is_core(f, handle)) &&
+    bool has_option = f->config.is_buffered && !f->config.is_relaxed;
+    return handle_is_writable(handle) && (has_option || is_core(f, handle)) &&
            calls_are_unconfirmed(f, calls_last_returned(f));
 }
 
 void early_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (!must_wait(f, handle)) {
-        fuse_reply_err(fuse, call_descriptor_error(f, ino, handle));
+    if (!must_wait(f, handle)) { /* its changes may have been lost just now */
+        fuse_reply_err(fuse, stopped_is(f) ? EIO : call_descriptor_error(f, ino, handle));
         return;
     }
     struct call *c = call_new(f, fuse, 0);

@@ -17,6 +17,7 @@
 enum {
     KEPT_HELD_MAX = 64,        /* replies to changes that wait for a drop of pages */
     KEPT_MORE_HELD_MAX = 1024, /* further ones; normally one per file, or per O_DIRECT writer */
+    KEPT_CORES_MAX = 16,       /* core dumps whose writes are early at the same time */
     KEPT_INIT_MAX = 256,       /* bytes; a FUSE_INIT request has 104 and its reply 80 */
     KEPT_LOCKS_MAX = 32768,    /* lock owners, including those that wait for their first lock */
     /* Only the latest are saved; the directory of an older entry may get two node IDs. */

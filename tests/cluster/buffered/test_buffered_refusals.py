@@ -1,5 +1,5 @@
 """A lack of space fails the write, not the close. Only a late write can be refused, and that is never silent."""
-import errno, fcntl, os
+import errno, fcntl, os, shutil
 
 import early_changes, outages, streams
 from early_changes import OLD
@@ -161,6 +161,21 @@ def a_waiting_close_reports_a_write_that_is_refused_late(c):
             job.check_refused("file")
             job.check_file("file", b"new" + OLD[3:])
             early_changes.rotate(s)
+
+
+@test(up=False, limit=180)
+def a_close_fails_if_its_host_has_lost_the_log_and_the_writes(c):
+    outages.need_takeover()
+    with scene(streams.up(c)) as s:
+        with early_changes.stranded(s, lambda job: [job.overwrite("file", b"lost")]) as job:
+            early_changes.end_generation(job)
+            outages.stop_daemon(c, s.victim)
+            shutil.rmtree(c.state(s.victim, "wal"))
+            job.process.begin(os.close, job.fd("file"))
+            outages.crash_daemon(c, s.victim)
+        check(job.process.errno(), "the close has succeeded")
+        wait_until(lambda: "changes_lost" in reasons(c, s.victim), 60, "the loss is reported")
+        check(read(job.there("file")) == OLD, "the file has changed")
 
 
 @test(up=False)
