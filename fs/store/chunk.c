@@ -56,7 +56,7 @@ static void chunk_key(uint8_t key[CHUNK_KEY_SIZE], uint64_t data, uint64_t index
     record_key_u64(key + 8, index);
 }
 
-static XXH128_hash_t hash_of(const struct chunk_view *view)
+XXH128_hash_t chunk_view_hash(const struct chunk_view *view)
 {
     if (view->count == 1)
         return XXH3_128bits(view->parts[0].iov_base, view->parts[0].iov_len);
@@ -194,9 +194,8 @@ int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
     return rc;
 }
 
-/* Finds the record with the data and the hash of @stored: its own, or that of a shared chunk. */
-static int find_data(const struct store *s, MDB_txn *txn, const struct stored *stored,
-                     struct stored *data)
+int chunk_find_data(const struct store *s, MDB_txn *txn, const struct stored *stored,
+                    struct stored *data)
 {
     *data = *stored;
     int rc = stored->reference.number
@@ -215,7 +214,7 @@ static int view_of(const struct store *s, MDB_txn *txn, const struct stored *sto
     if (stored->live == 0)
         return 0;
     struct stored data;
-    int rc = find_data(s, txn, stored, &data);
+    int rc = chunk_find_data(s, txn, stored, &data);
     if (rc)
         return rc;
     stored = &data;
@@ -225,7 +224,7 @@ static int view_of(const struct store *s, MDB_txn *txn, const struct stored *sto
     if (count >= 0) {
         view->count = count;
         view->size = stored->live;
-        if (chunk_checksum_is(stored->record.bytes, hash_of(view)))
+        if (chunk_checksum_is(stored->record.bytes, chunk_view_hash(view)))
             return 0;
     } else if (count != -EBADMSG) {
         return count;
@@ -349,7 +348,7 @@ static int find_hash(const struct store *s, MDB_txn *txn, struct chunk_position 
     memset(hash, 0, CHUNK_HASH_SIZE);
     if (stored.live == 0)
         return rc;
-    rc = find_data(s, txn, &stored, found);
+    rc = chunk_find_data(s, txn, &stored, found);
     if (rc == 0)
         memcpy(hash, found->record.bytes, CHUNK_HASH_SIZE);
     return rc;

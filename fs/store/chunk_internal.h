@@ -1,8 +1,9 @@
-/* fs/store/chunk_internal.h: the parts of chunk.c that sharing and light members build on.
+/* fs/store/chunk_internal.h: the parts of chunk.c that reads, sharing and light members build on.
  * Functions return 0 or -errno. */
 #ifndef FS_STORE_CHUNK_INTERNAL_H
 #define FS_STORE_CHUNK_INTERNAL_H
 
+#include "base/hash.h"
 #include "fs/store/cache/chunk_cache.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/chunk_reference.h"
@@ -26,6 +27,10 @@ struct stored {
 
 int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
                struct stored *stored);
+/* Finds the record with the data and the hash of @stored: its own, or that of a shared chunk. */
+int chunk_find_data(const struct store *s, MDB_txn *txn, const struct stored *stored,
+                    struct stored *data);
+XXH128_hash_t chunk_view_hash(const struct chunk_view *view);
 /* Copies the verified live bytes of @stored. On a light member, they come from the write buffer or
  * the cache, and -EREMOTE means that neither has them. */
 int chunk_load(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to);

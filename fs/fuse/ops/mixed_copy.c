@@ -9,13 +9,13 @@
 
 #include "fs/store/read/tree_snapshot_query.h"
 
-/* Reads the start of the chunk, because @offset can be at or beyond the end of the file. */
+/* Reads the whole chunk: a smaller read can succeed although other bytes of it are lost. */
 static bool is_lost(struct store_reader *reader, uint64_t ino, uint64_t offset)
 {
     struct iovec pieces[STORE_IOV_MAX];
     int count = STORE_IOV_MAX;
-    int64_t rc =
-        store_read(reader, ino, offset - (offset % CHUNK_SIZE), 1, pieces, &count, nullptr);
+    uint64_t start = offset - (offset % CHUNK_SIZE);
+    int64_t rc = store_read(reader, ino, start, CHUNK_SIZE, pieces, &count, nullptr);
     return rc == -EBADMSG || rc == -EIO;
 }
 

@@ -10,7 +10,8 @@ enum { BLOCK_PAGES = 1 << 16, BLOCKS = 1 << 16 }; /* 16 TiB in pages of 4 KiB */
 enum { NODE_HEAD_SIZE = 8 };
 
 /* An entry has the checksum of the page in its low half, which is never 0. The high half has the
- * outline of a leaf, the checksum of the start of a value, or the transaction of a meta page. */
+ * outline of a leaf, the checksum of the start of a value, the label of a piece, or the transaction
+ * of a meta page. */
 typedef _Atomic uint64_t entry_t;
 
 struct checksums {
@@ -124,6 +125,13 @@ void checksums_learn(struct checksums *c, const uint8_t *pages, uint64_t count)
     add(c, pages, count, false);
 }
 
+void checksums_set_label(struct checksums *c, uint64_t number, const uint8_t *value, uint32_t label)
+{
+    uint32_t known = (uint32_t)checksums_version(c, number);
+    set(c, number, entry_of(label, known ? known : hash(value - PAGE_HEAD_SIZE, c->page_size)),
+        true);
+}
+
 void checksums_remember_meta(struct checksums *c, uint64_t number, const uint8_t *fields)
 {
     uint64_t transaction;
@@ -161,6 +169,13 @@ bool checksums_match_value(const struct checksums *c, uint64_t number, const uin
             return false;
     }
     return true;
+}
+
+bool checksums_match_label(const struct checksums *c, uint64_t number, const uint8_t *value,
+                           uint32_t label)
+{
+    uint64_t entry = checksums_version(c, number);
+    return entry >> 32 == label && (uint32_t)entry == hash(value - PAGE_HEAD_SIZE, c->page_size);
 }
 
 bool checksums_match_start(const struct checksums *c, uint64_t number, const uint8_t *value)

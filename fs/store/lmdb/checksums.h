@@ -31,11 +31,19 @@ uint32_t checksums_page_size(const struct checksums *c);
 void checksums_remember(struct checksums *c, const uint8_t *pages, uint64_t count);
 /* The same for pages that were read from the file. A page that is known keeps its checksum. */
 void checksums_learn(struct checksums *c, const uint8_t *pages, uint64_t count);
+/* Gives the page @number, which has only the piece @value of a body, a label until it is written
+ * again. The caller has just verified @value. An unknown page also gets its checksum. */
+void checksums_set_label(struct checksums *c, uint64_t number, const uint8_t *value,
+                         uint32_t label);
 /* Remembers the fields of the meta page @number. */
 void checksums_remember_meta(struct checksums *c, uint64_t number, const uint8_t *fields);
 
 /* Returns a number that changes when the page is written; 0 if the page is unknown. */
 uint64_t checksums_version(const struct checksums *c, uint64_t number);
+
+/* The page @number with @value has @label, and its checksum. An unknown page fails. */
+bool checksums_match_label(const struct checksums *c, uint64_t number, const uint8_t *value,
+                           uint32_t label);
 
 /* The following functions compare pages with their checksums. Unknown pages pass, except for a tree
  * page with an invalid structure. */

@@ -36,6 +36,20 @@ bool cold_pages_is_permitted(void)
     return !is_forbidden && (mincore(NULL, 0, &state) == 0 || errno == ENOMEM);
 }
 
+bool cold_pages_exist(const void *address, size_t size)
+{
+    unsigned char states[QUERY_PAGES];
+    size_t page_size = (size_t)getpagesize(), padding = (uintptr_t)address % page_size;
+    size_t count = (padding + size + page_size - 1) / page_size;
+    if (is_forbidden || count > QUERY_PAGES ||
+        mincore((uint8_t *)address - padding, padding + size, states))
+        return true;
+    for (size_t i = 0; i < count; i++)
+        if (!(states[i] & 1))
+            return true;
+    return false;
+}
+
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map)
 {
     c->map = map;

@@ -25,6 +25,9 @@ struct cold_pages {
 void cold_pages_probe(void);
 /* Returns false if a system call filter denies mincore(). */
 bool cold_pages_is_permitted(void);
+/* Returns true if any of the @size bytes at @address may have to be read from the disk. Needs no
+ * scan. */
+bool cold_pages_exist(const void *address, size_t size);
 /* @map is that of @env, or NULL. The calling thread has a read transaction until the end. */
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map);
 /* This thread is about to read @size bytes at @address, which is in the map. Returns true if it is

@@ -14,6 +14,7 @@
 #include "fs/store/orphans/holders.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/orphans/orphan.h"
+#include "fs/store/read/warm_chunk.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
@@ -239,19 +240,27 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
     if (size > inode.attr.size - offset)
         size = inode.attr.size - offset;
 
+    if (size == 0)
+        return 0;
+
     uint64_t done = 0, first = offset / CHUNK_SIZE,
-             most = size < WRITE_SIZE_MAX ? size : WRITE_SIZE_MAX;
+             last = (offset + MIN(size, WRITE_SIZE_MAX) - 1) / CHUNK_SIZE;
     /* A request for a single page is no faster than its page fault. */
-    if (size > 0 && inode.attr.size > FORMAT_PAGE_SIZE)
-        prefetch_chunks(r->s, r->txn, inode.data, first, (offset + most - 1) / CHUNK_SIZE);
-    if (size > 0 && inode.attr.size > SPACE_IN_PAGE_MAX)
-        prefetch_following(r->s, r->txn, inode.data, first, (offset + most - 1) / CHUNK_SIZE);
+    bool is_warm = inode.attr.size > FORMAT_PAGE_SIZE;
+    if (!is_warm && inode.attr.size > SPACE_IN_PAGE_MAX)
+        prefetch_following(r->s, r->txn, inode.data, first, last);
     while (done < size) {
         uint64_t at = offset + done, start = at % CHUNK_SIZE;
         uint64_t end = CHUNK_SIZE - start < size - done ? CHUNK_SIZE : start + (size - done);
         struct chunk_view view;
         struct iovec pieces[CHUNK_PARTS_MAX + 1];
-        rc = chunk_read(r->s, r->txn, inode.data, at / CHUNK_SIZE, &view);
+        struct chunk_position chunk = {inode.data, at / CHUNK_SIZE};
+        if (is_warm && !warm_chunk_read(r->s, r->txn, chunk, (struct byte_range){start, end}, &view)) {
+            is_warm = false;
+            prefetch_chunks(r->s, r->txn, inode.data, chunk.index, MAX(last, chunk.index));
+            prefetch_following(r->s, r->txn, inode.data, first, last);
+        }
+        rc = is_warm ? 0 : chunk_read(r->s, r->txn, chunk.data, chunk.index, &view);
         if (rc)
             return view.loss == CHUNK_HAS_NO_COPY ? -EIO : rc;
         int added = chunk_pieces(&view, start, end, pieces);
@@ -261,6 +270,8 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
         *count += added;
         done += end - start;
     }
+    if (is_warm)
+        prefetch_on_warm_read(r->s, r->txn, inode.data, first, last);
     return (int64_t)done;
 }
 

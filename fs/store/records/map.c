@@ -95,6 +95,19 @@ static size_t run_length(const struct iovec *values, size_t count)
     return n;
 }
 
+bool map_is_in_memory(const struct store *s, const struct iovec *values, size_t count)
+{
+    for (size_t i = 0, n; i < count; i += n) {
+        bool has_pages = map_has_pages(s, val_of(values[i]));
+        n = has_pages ? run_length(values + i, count - i) : 1;
+        const struct iovec *last = &values[i + n - 1];
+        size_t size = (uintptr_t)last->iov_base + last->iov_len - (uintptr_t)values[i].iov_base;
+        if (has_pages && cold_pages_exist(values[i].iov_base, size))
+            return false;
+    }
+    return true;
+}
+
 static void advise(const struct store *s, uint64_t from, uint64_t size)
 {
     (void)madvise((void *)(uintptr_t)(s->map + from), size, MADV_WILLNEED);

@@ -30,6 +30,8 @@ bool map_can_restore_header(const struct store *s, MDB_val piece);
  * that to the file again. Returns 0, -errno, or -EBADMSG if it cannot be restored. */
 int map_restore_header(const struct store *s, MDB_val piece);
 
+/* Returns true if @values can be read without the disk. Their leaf has been read. */
+bool map_is_in_memory(const struct store *s, const struct iovec *values, size_t count);
 /* Adds the pages of @values to @wanted, and calls map_prefetch() whenever that is full. */
 void map_want(const struct store *s, struct page_runs *wanted, const struct iovec *values,
               size_t count);

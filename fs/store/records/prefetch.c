@@ -22,6 +22,7 @@ struct stream {
     struct chunk_position last; /* the furthest chunk that was read */
     uint64_t run;               /* chunks read in order */
     uint64_t lead;              /* chunks requested beyond `last` */
+    bool has_missed;            /* one of its reads may have needed the disk */
 };
 
 struct prefetch {
@@ -133,6 +134,7 @@ void prefetch_removal(const struct store *s, MDB_txn *txn, uint64_t data, uint64
 struct reach {
     uint64_t window;   /* chunks */
     uint64_t file_gap; /* 0: a stream ends with its file */
+    bool is_warm;      /* this read has not needed the disk */
 };
 
 /* The kernel's own read-ahead sends several requests at once, which may arrive in any order. */
@@ -156,9 +158,11 @@ static uint64_t advance(struct prefetch *p, struct chunk_position first, struct 
            !(t->run > 0 && continues(t, first, count, max.file_gap)))
         t++;
     if (t == p->streams + STREAMS_MAX) {
-        p->streams[p->next++ % STREAMS_MAX] = (struct stream){.last = last, .run = 1};
+        p->streams[p->next++ % STREAMS_MAX] =
+            (struct stream){.last = last, .run = 1, .has_missed = !max.is_warm};
         return 0;
     }
+    t->has_missed |= !max.is_warm;
     if (!chunk_position_is_before(t->last, last))
         return 0;
     uint64_t passed = last.data == t->last.data ? last.index - t->last.index : count;
@@ -166,23 +170,35 @@ static uint64_t advance(struct prefetch *p, struct chunk_position first, struct 
     t->run += passed;
     t->lead -= passed < t->lead ? passed : t->lead;
     uint64_t window = 2 * t->run < max.window ? 2 * t->run : max.window;
-    if (t->run < RUN_MIN || t->lead > window / 2)
+    if (!t->has_missed || t->run < RUN_MIN || t->lead > window / 2)
         return 0;
     *requested = t->lead;
     t->lead = window;
     return window;
 }
 
-void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
-                        uint64_t last)
+static void request_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                              uint64_t last, bool is_warm)
 {
     s = overlay_base(s, &txn);
     struct selection ahead = {.first = {data, last + 1}, .last = {UINT64_MAX, UINT64_MAX}};
     ahead.count = advance(s->prefetch, (struct chunk_position){data, first},
                           (struct chunk_position){data, last},
-                          (struct reach){WINDOW_MAX, FILE_GAP_MAX}, &ahead.skipped);
+                          (struct reach){WINDOW_MAX, FILE_GAP_MAX, is_warm}, &ahead.skipped);
     if (ahead.count > 0)
         request_all(s, txn, ahead);
+}
+
+void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                        uint64_t last)
+{
+    request_following(s, txn, data, first, last, false);
+}
+
+void prefetch_on_warm_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                           uint64_t last)
+{
+    request_following(s, txn, data, first, last, true);
 }
 
 uint64_t prefetch_window(struct prefetch *p, uint64_t data, uint64_t first, uint64_t last,

@@ -20,6 +20,10 @@ void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t 
 /* As prefetch_read(), but requests only the chunks that follow. */
 void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
                         uint64_t last);
+/* As prefetch_following(), for a read that has found its chunks in memory. Requests nothing unless
+ * an earlier read of the same reader has not. */
+void prefetch_on_warm_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                           uint64_t last);
 /* Records a read like prefetch_following(), but leaves the request to the caller. Returns how many
  * of the following chunks of the same file are due, at most @limit. */
 uint64_t prefetch_window(struct prefetch *p, uint64_t data, uint64_t first, uint64_t last,

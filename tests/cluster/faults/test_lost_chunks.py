@@ -206,9 +206,11 @@ def the_status_names_copies_and_snapshots_of_a_lost_chunk(c):
 
 @test(nodes=2, unfinished=True)
 def a_copy_combines_chunks_that_are_corrupt_on_different_hosts(c):
-    for submitter in 1, 2: # the first lacks a chunk of the source, and the second the end of the target
+    for submitter, at in (1, 100), (2, 100), (1, 20000): # n1 lacks a chunk of the source, and n2 the end of the target
         data, head = create(c, "source"), create(c, "target", 5000)
-        corrupt(c, [1], data, 100)
+        with open(c.mnt(1, "source"), "rb", 0) as f:
+            f.read(1) # later small reads check only their own pages
+        corrupt(c, [1], data, at)
         corrupt(c, [2], head, 100)
         copy_range(c.mnt(submitter, "source"), c.mnt(submitter, "target"), len(head))
         for k in 1, 2:

@@ -663,6 +663,19 @@ Test(bodies, a_sequential_read_fetches_what_follows)
     cr_expect_geq(pages_in_memory() * PAGE, 3 * MIB);
 }
 
+Test(bodies, small_reads_of_checked_but_evicted_pages_fetch_what_follows)
+{
+    uint64_t ino = file_of(&f, "a", 16 * MIB);
+    for (uint64_t at = 16 * MIB; at > 0; at -= CHUNK_SIZE)
+        read_at(ino, at - CHUNK_SIZE, PAGE);
+    evict();
+    for (uint64_t at = 0; at < 2 * MIB; at += PAGE)
+        read_at(ino, at, PAGE);
+    for (int tries = 0; tries < 100 && pages_in_memory() * PAGE < 3 * MIB; tries++)
+        continue;
+    cr_expect_geq(pages_in_memory() * PAGE, 3 * MIB);
+}
+
 Test(bodies, unlinking_a_large_file_or_reaping_a_copy_reads_no_data)
 {
     uint64_t ino = file_of(&f, "a", 4 * MIB);
