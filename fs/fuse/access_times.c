@@ -60,6 +60,28 @@ void access_times_on_read(struct frontend *f, const struct fs_attr *attr)
         add_use(&f->access_times, attr);
 }
 
+void access_times_on_link(struct frontend *f, const struct fs_attr *attr, bool is_use)
+{
+    if (f->config.atimes)
+        pages_on_fill(f->caches.pages, attr->ino, PAGES_FROM_READ, attr->size);
+    if (is_use)
+        access_times_on_read(f, attr);
+}
+
+static bool has_use(struct access_times *t, const struct fs_attr *attr)
+{
+    const struct file_use *use;
+    LOCK_UNTIL_RETURN(t);
+    HASH_FIND(hh, t->uses, &attr->ino, sizeof attr->ino, use);
+    return use && use->atime_ns == attr->atime_ns && use->mtime_ns == attr->mtime_ns;
+}
+
+bool access_times_await_link(struct frontend *f, const struct fs_attr *attr)
+{
+    return S_ISLNK(attr->mode) && is_due(f, attr) && pages_exist(f->caches.pages, attr->ino) &&
+           !has_use(&f->access_times, attr);
+}
+
 void access_times_on_open(struct frontend *f, const struct fs_attr *attr, int flags)
 {
     if (open_flags_advance_atime(flags) && is_due(f, attr) &&

@@ -12,6 +12,9 @@
  * - Being open at the hourly sweep, if the atime is a day old. Mappings and sendfile() send
  * nothing.
  *
+ * The kernel also caches the target of a symbolic link. While the link's atime is due, a LOOKUP
+ * therefore first drops the target, so that the next use of the link sends a READLINK.
+ *
  * A use is remembered until the store has another atime, because FS_READ can be lost, and has no
  * effect on a file that another host has claimed or written meanwhile. A thread of the dropper
  * compares the uses with the store, and passes those that are still due to
@@ -23,8 +26,12 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-/* The daemon has served the data of the file or symbolic link with the attributes @attr. */
+/* The daemon has served the data of the file with the attributes @attr. */
 void access_times_on_read(struct frontend *f, const struct fs_attr *attr);
+/* The daemon is about to send the target of the symbolic link @attr. @is_use: that counts. */
+void access_times_on_link(struct frontend *f, const struct fs_attr *attr, bool is_use);
+/* @attr is a symbolic link whose next use must count, but whose target the kernel may have. */
+bool access_times_await_link(struct frontend *f, const struct fs_attr *attr);
 /* A cached or read-only descriptor was opened with @flags, and the kernel keeps the pages. */
 void access_times_on_open(struct frontend *f, const struct fs_attr *attr, int flags);
 /* The kernel has requested @attr for the open file @handle. */

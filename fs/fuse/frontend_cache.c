@@ -85,7 +85,8 @@ struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t timeout_
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct lifetime life = {0};
-    if (!may_grant(f, timeout_ns) || has_alias(f, op->ino))
+    if (!may_grant(f, timeout_ns) || has_alias(f, op->ino) ||
+        (attr && access_times_await_link(f, attr)))
         return life;
     struct touched_name entry = {op->ino, name, (uint32_t)size, false};
     struct kcache_target target = target_of(attr);

@@ -24,11 +24,12 @@ constexpr uint16_t BACKGROUND_MAX = 256;
  * SETATTR after the open, which is a change like any other. FUSE_HANDLE_KILLPRIV would leave the
  * suid bit to paxfs, which does not know the caller's capabilities. FUSE_ASYNC_DIO sends all pieces
  * of a large append together, and reports the whole append as failed if one piece fails
- * (docs/internals/kernel-cache.md). */
-constexpr uint64_t WANTED = FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_EXPORT_SUPPORT |
-                            FUSE_DONT_MASK | FUSE_FLOCK_LOCKS | FUSE_AUTO_INVAL_DATA |
-                            FUSE_DO_READDIRPLUS | FUSE_READDIRPLUS_AUTO | FUSE_PARALLEL_DIROPS |
-                            FUSE_POSIX_ACL | FUSE_MAX_PAGES | FUSE_SETXATTR_EXT | INIT_HAS_SYNCFS;
+ * (docs/internals/kernel-cache.md). FUSE_CACHE_SYMLINKS saves the one request of a stat() through
+ * a link, whose target never changes. */
+constexpr uint64_t WANTED =
+    FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_EXPORT_SUPPORT | FUSE_DONT_MASK | FUSE_FLOCK_LOCKS |
+    FUSE_AUTO_INVAL_DATA | FUSE_DO_READDIRPLUS | FUSE_READDIRPLUS_AUTO | FUSE_PARALLEL_DIROPS |
+    FUSE_POSIX_ACL | FUSE_MAX_PAGES | FUSE_SETXATTR_EXT | INIT_HAS_SYNCFS | FUSE_CACHE_SYMLINKS;
 /* A kernel ignores those that it does not know. */
 constexpr uint64_t ALWAYS_SET =
     FUSE_BIG_WRITES | FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP;
@@ -113,7 +114,7 @@ void init_reply(struct kernel_features *k, int fd, const struct fuse_buf *reques
 
 /* Whether a daemon whose reply is @own can serve the mount that was negotiated in @kept. Other
  * fields and flags change neither the requests that paxfs receives nor the effect of its replies.
- * FUSE_SYNCFS is served whether or not it was accepted. */
+ * A mount is served alike with and without FUSE_SYNCFS and FUSE_CACHE_SYMLINKS. */
 static bool can_continue(const struct takeover_init *kept, const struct fuse_init_out *own)
 {
     const uint64_t relied_on =
@@ -121,9 +122,9 @@ static bool can_continue(const struct takeover_init *kept, const struct fuse_ini
         FUSE_BIG_WRITES | FUSE_DONT_MASK | FUSE_FLOCK_LOCKS | FUSE_AUTO_INVAL_DATA |
         FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_WRITEBACK_CACHE | FUSE_NO_OPEN_SUPPORT |
         FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV | FUSE_POSIX_ACL | FUSE_MAX_PAGES |
-        FUSE_CACHE_SYMLINKS | FUSE_NO_OPENDIR_SUPPORT | FUSE_EXPLICIT_INVAL_DATA |
-        FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT | FUSE_SECURITY_CTX | INIT_CREATE_SUPP_GROUP |
-        INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP | INIT_OVER_IO_URING;
+        FUSE_NO_OPENDIR_SUPPORT | FUSE_EXPLICIT_INVAL_DATA | FUSE_HANDLE_KILLPRIV_V2 |
+        FUSE_SETXATTR_EXT | FUSE_SECURITY_CTX | INIT_CREATE_SUPP_GROUP | INIT_DIRECT_IO_ALLOW_MMAP |
+        INIT_ALLOW_IDMAP | INIT_OVER_IO_URING;
     struct fuse_init_out first = reply_of(kept);
     return first.major == own->major && ((flags_of(&first) ^ flags_of(own)) & relied_on) == 0 &&
            first.max_write <= own->max_write && first.max_pages <= own->max_pages &&

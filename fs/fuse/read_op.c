@@ -225,9 +225,9 @@ static bool has_dirty_pages(const struct read_op *op)
     return !op->is_written_back && pages_may_be_dirty(f->caches.pages, op->ino);
 }
 
-static void write_back_first(const struct read_op *op)
+static void write_back_first(const struct read_op *op, uint64_t ino)
 {
-    struct job *job = job_new_read(op, op->ino, serve_written_back);
+    struct job *job = job_new_read(op, ino, serve_written_back);
     if (job)
         job_drop(job, job->ino, drop_to_write_back, job_finish);
 }
@@ -370,7 +370,7 @@ static enum read_outcome outcome_of(const struct read_op *op, const struct found
     /* The kernel's caches may contradict the reply. */
     if (is_blocked(op, found))
         return READ_NEEDS_UNBLOCKING;
-    if (found->has_hole && has_dirty_pages(op))
+    if (found->cached_link || (found->has_hole && has_dirty_pages(op)))
         return READ_NEEDS_WRITEBACK;
 
     return READ_COMPLETE;
@@ -409,7 +409,7 @@ static void answer(const struct read_op *op, const struct found *found)
         serve_unblocked(op);
         break;
     case READ_NEEDS_WRITEBACK:
-        write_back_first(op);
+        write_back_first(op, found->cached_link ? found->cached_link : op->ino);
         break;
     case READ_COMPLETE:
         reply_found(op, found);

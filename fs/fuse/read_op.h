@@ -32,6 +32,7 @@ struct found {
     uint64_t buffered_ino;   /* a file whose buffered writes it may lack; 0: none */
     bool needs_index;        /* the result is valid only after a read index */
     bool has_hole;           /* the reply would report a hole */
+    uint64_t cached_link;    /* its target must be dropped first (fs/fuse/access_times.h); or 0 */
     bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
     struct read_spans spans; /* of file data on a light member */
     unsigned file_facts;     /* of an OPEN (fs/fuse/open_mode.h) */
@@ -90,7 +91,7 @@ struct read_op {
     bool is_open;        /* an OPEN of a file: other hosts' changes must precede it, not its own */
     bool is_gauge;       /* fs/fuse/system/gauge.h waits for it, so it waits for nothing */
     bool is_measured, has_wrong_size; /* the results of settle_end(), with `measured_size` */
-    bool is_written_back;             /* it has waited for the modified pages of mappings */
+    bool is_written_back;             /* it has waited for a drop of pages */
     bool has_index;     /* it has waited for a read index, so any later snapshot is current */
     bool has_old_index; /* another wait has followed */
     bool has_slots;     /* it has waited for this host's write-behind changes */

@@ -67,8 +67,9 @@ static struct lifetime lifetime_of(const struct fs_attr *attr)
         return (struct lifetime){0};
     bool is_root = NODE_INO(attr->ino) == FS_ROOT_INO;
     bool is_list = NODE_INO(attr->ino) == TOUCHED_SNAPSHOTS;
-    return (struct lifetime){.name_ns =
-                                 is_root || is_list || browse_access_is_device(attr) ? 0 : CACHE_NS,
+    /* The kernel caches the target of a link, so only its LOOKUP can check the caller. */
+    bool checks_caller = browse_access_is_device(attr) || S_ISLNK(attr->mode);
+    return (struct lifetime){.name_ns = is_root || is_list || checks_caller ? 0 : CACHE_NS,
                              .attributes_ns = is_list ? 0 : CACHE_NS};
 }
 

@@ -34,7 +34,7 @@ static void offer(struct found *found, struct lifetime life)
  * exist or was asked for "." or "..". */
 static void look_up(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
-    const struct frontend *f = fuse_req_userdata(op->fuse);
+    struct frontend *f = fuse_req_userdata(op->fuse);
     lookups_put_slot(f->caches.lookups, fuse_req_ctx(op->fuse)->pid,
                      renamed_dirs_key(op->ino, op->name, op->name_size), store_read_slot(reader));
     found->error = store_lookup(reader, op->ino, op->name, op->name_size, &found->u.attr);
@@ -44,6 +44,8 @@ static void look_up(const struct read_op *op, struct store_reader *reader, struc
     const struct fs_attr *attr = found->error ? NULL : &found->u.attr;
     if (!found->needs_alias && !is_dots(op->name) && (attr || found->error == -ENOENT))
         offer(found, frontend_cache_entry(op, found->timeout_ns, op->name, op->name_size, attr));
+    if (attr && !op->is_written_back && access_times_await_link(f, attr))
+        found->cached_link = attr->ino;
     found->set = (struct read_set){
         .inos = {attr ? attr->ino : 0, found->error == -ESTALE || is_dots(op->name) ? op->ino : 0},
         .parent = op->ino,
@@ -191,8 +193,8 @@ static void look_at_link(const struct read_op *op, struct store_reader *reader, 
 
 static void reply_link(const struct read_op *op, const struct found *found)
 {
-    if (!op->is_stale && !(op->open_flags & O_NOATIME))
-        access_times_on_read(fuse_req_userdata(op->fuse), &found->u.data.attr);
+    access_times_on_link(fuse_req_userdata(op->fuse), &found->u.data.attr,
+                         !op->is_stale && !(op->open_flags & O_NOATIME));
     fuse_reply_buf(op->fuse, found->u.data.pieces[0].iov_base, found->u.data.pieces[0].iov_len);
 }
 

@@ -123,6 +123,25 @@ def reads_from_the_page_cache_count_with_cache_pages(c):
 
 
 @test(shared=True)
+def a_link_counts_when_it_is_followed_although_the_kernel_has_its_target(c):
+    here, there = fresh(c, "links")
+    names = "followed", "listed-and-followed", "listed"
+    for name in names:
+        os.symlink(".", os.path.join(here, name))
+        make_old(os.path.join(here, name))
+        os.stat(os.path.join(there, name))
+    for name in names:
+        await_use(os.path.join(here, name))
+        make_old(os.path.join(here, name))
+    time.sleep(0.5) # at least the lifetime of a cached name
+    os.stat(there + "/followed")
+    check(all(is_old(os.path.join(there, name)) for name in os.listdir(there) if name != "followed"), "lstat counts")
+    os.stat(there + "/listed-and-followed")
+    await_earlier_uses(here, there, "followed", "listed-and-followed")
+    check(is_old(here + "/listed"), "a link that was only listed counts as used")
+
+
+@test(shared=True)
 def a_read_counts_although_a_write_follows_immediately(c):
     here, there = fresh(c, "counter")
     write(here + "/counter", b"1")
