@@ -7,7 +7,7 @@ PAXFS_SEED repeats the random choices, but not the scheduling. PAXFS_FAULTS sets
 kind occurs once."""
 import collections, contextlib, ctypes, fcntl, mmap, os, random, re, signal, sqlite3, time
 
-import early_changes, light_member, outages, seeds
+import light_member, outages, seeds
 from full_disks import fill_with_reserve
 from harness import PAXFS, check, note, run, test, wait_until
 from services import Exited, Services
@@ -171,12 +171,12 @@ def do(method, *arguments):
     return getattr(client, method)(*arguments)
 
 
-def take_turns(stops, path, guard, index, seed, locking):
+def take_turns(stops, path, guard, index, seed, locking, timeouts_ms):
     """Opens and closes the database again and again, while other hosts do the same."""
     chance = random.Random(seed)
     while ledger.stops[0] == stops:
         connect(path, guard, index, chance.random(), locking)
-        client.db.execute("PRAGMA busy_timeout = %d" % chance.choice((0, 200, 60000)))
+        client.db.execute("PRAGMA busy_timeout = %d" % chance.choice(timeouts_ms))
         for step in chance.choices(("transaction", "query", "checkpoint", "verify"), (10, 5, 1, 1), k=chance.randint(1, 4)):
             client.attempt(step)
         client.close()
@@ -201,7 +201,6 @@ class Run:
 
     def start(self, k, locking=None):
         """A new instance recovers the database from the files alone."""
-        early_changes.acknowledge_refusals(self.c, k)
         self.lockings = self.lockings or self.random.sample(LOCKINGS, len(LOCKINGS))
         self.k, self.service, self.locking = k, self.services.new(), locking or self.lockings.pop()
         self.guard = "%s/guard%d" % (self.c.node(k), len(self.services.services))
@@ -382,11 +381,15 @@ def turns(r):
     service, hosts = r.service, r.random.sample(r.c.numbers(), PROCESSES)
     r.service = r.services.new()
     r.processes = [r.service.process() for _ in hosts]
-    for k in hosts:
-        early_changes.acknowledge_refusals(r.c, k)
+    has_exclusive = False
     for index, (k, process) in enumerate(zip(hosts, r.processes)):
-        process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, r.random.random(),
-                      r.random.choice(LOCKINGS))
+        seed, locking = r.random.random(), r.random.choice(LOCKINGS)
+        # An exclusive connection keeps its shared lock while it waits, so two patient ones block each other, also on ext4.
+        timeouts_ms = (0, 200) if locking == "exclusive" and has_exclusive else (0, 200, 60000)
+        has_exclusive |= locking == "exclusive"
+        print("n%d takes turns with %s" % (k, locking), flush=True)
+        process.begin(take_turns, ledger.stops[0], r.c.mnt(k, "d/db"), "%s.%d" % (r.guard, index), index, seed, locking,
+                      timeouts_ms)
     service.end()
 
     def await_turns():

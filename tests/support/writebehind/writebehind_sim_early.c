@@ -3,9 +3,9 @@
  * slot. In addition to the checks of the other files:
  *
  *   - A late change names its caller's service, and never replaces what the other host has written.
- *   - It is refused only if it is overtaken or fenced, or if its mount has ended.
- *   - A refusal is recorded before its FS_SKIP, and fsync and rename fail. After a write, the later
- *     changes of that file are skipped too.
+ *   - It is refused only if it is overtaken or fenced, or if a lock may have ended with its mount.
+ *   - A refusal is recorded before its FS_SKIP, and fails rename, and fsync in the same mount.
+ * After a write, the later changes of that file are skipped too.
  *   - A read shows every change that has returned, and none that has neither returned nor passed.
  */
 #include "tests/support/writebehind/writebehind_sim.h"
@@ -13,7 +13,7 @@
 #include <errno.h>
 
 #include "fs/store/records/state.h"
-#include "fs/writebehind/streams.h"
+#include "fs/writebehind/refusals.h"
 
 #define FOR_EACH_CALL(c)                                                                           \
     for (struct sim_call * (c) = sim.calls + 1; (c) <= sim.calls + sim.call_count; (c)++)
@@ -28,9 +28,10 @@ static uint64_t handle_of(int dir)
     return 1 + sim.file_events[dir].reopened;
 }
 
+/* Only the writes of one service are joined. */
 static uint16_t service_of(const struct sim_call *c)
 {
-    return (uint16_t)(1 + c->id % 100);
+    return (uint16_t)(1 + c->id / 8 % 100);
 }
 
 static bool is_skipped(const struct sim_call *c)
@@ -57,7 +58,7 @@ static void on_executed(struct request *r, const struct touched *touched)
     (void)touched;
     if (sim.is_dead)
         return;
-    c->is_marked = r->stream.role == STREAM_EARLY;
+    c->is_marked = r->early.role == EARLY_ALLOWED;
     c->executed_slot = sim.own.slot;
     c->queued_in = e.generation;
     sim.queue[(e.last + 1) % CLAIMER_QUEUE_MAX] = c->id;
@@ -70,20 +71,21 @@ void sim_early_prepare(struct sim_call *c)
     if (c->kind == SIM_LINK || c->kind == SIM_RENAME)
         return;
     bool may_be_early = c->kind != SIM_DURABLE && c->kind != SIM_FSYNC && !c->is_resent;
-    r->stream = (struct request_stream){.role = may_be_early ? STREAM_EARLY : STREAM_NONE,
-                                        .handle = handle_of(c->dir),
-                                        .ino = sim.files[c->dir],
-                                        .service = service_of(c)};
+    r->early = (struct request_early){.role = may_be_early ? EARLY_ALLOWED : EARLY_NEVER,
+                                      .handle = handle_of(c->dir),
+                                      .ino = sim.files[c->dir],
+                                      .service = service_of(c)};
 }
 
 /* ---- refusals ---- */
 
-uint64_t sim_early_on_refused(void *context, uint64_t ino)
+struct refused_descriptors sim_early_on_refused(void *context, uint64_t ino)
 {
     (void)context;
     if (!sim_dies())
         sim.file_events[dir_of(ino)].refused = ++sim.events;
-    return handle_of(dir_of(ino));
+    return (struct refused_descriptors){.last_handle = handle_of(dir_of(ino)),
+                                        .has_writable = true};
 }
 
 bool sim_early_is_database(void *context, uint64_t ino)
@@ -95,14 +97,14 @@ bool sim_early_is_database(void *context, uint64_t ino)
 
 void sim_early_reopen(int dir, bool acknowledges)
 {
-    struct streams *streams = writebehind_streams(sim.writebehind);
+    struct refusals *refusals = writebehind_refusals(sim.writebehind);
     struct writebehind_view view;
     writebehind_view(sim.writebehind, &view);
-    if (view.returned > 0 || !streams_file_error(streams, sim.files[dir]))
+    if (view.returned > 0 || !refusals_file_error(refusals, sim.files[dir]))
         return;
-    streams_on_file_closed(streams, sim.files[dir]);
+    refusals_on_file_closed(refusals, sim.files[dir]);
     sim.file_events[dir].reopened = ++sim.events;
-    if (acknowledges && streams_acknowledge(streams, sim.files[dir], UINT64_MAX))
+    if (acknowledges && refusals_acknowledge(refusals, sim.files[dir], UINT64_MAX))
         sim.file_events[dir].acknowledged = sim.events;
 }
 
@@ -111,6 +113,8 @@ static bool lacks_earlier_change(const struct sim_call *later)
 {
     FOR_EACH_CALL(c)
     {
+        if (later->kind == SIM_FSYNC && c->mount != later->mount)
+            continue;
         if (c->dir == later->dir && is_skipped(c) && has_returned_before(c, later) &&
             c->began > sim.file_events[c->dir].acknowledged)
             return true;
@@ -156,6 +160,7 @@ void sim_early_on_applied(struct sim_call *c, const struct fs_command *command)
     sim_check(!is_overtaken(c), "a late change undoes the change of another host");
     sim_check(!follows_skip(c), "a late change follows a refused one");
     sim.seen.late++;
+    sim.seen.late_after_mount += c->mount != sim.mount;
     sim.seen.moved_appends += has_returned(c) && c->returned != c->result;
     c->returned = c->result;
 }
@@ -179,7 +184,7 @@ static void on_refused(struct sim_call *c, int error)
 static void on_skipped(struct sim_call *c)
 {
     const struct sim_file *file = &sim.file_events[c->dir];
-    bool is_abandoned = c->mount != sim.mount;
+    bool is_abandoned = c->mount <= sim.unguarded_mount;
     sim_check(c->is_marked && c->slot == 0, "a wrong change is skipped");
     sim_check(c->refusal || is_abandoned || follows_skip(c), "a change is skipped without a cause");
     sim_check(file->refused > c->began, "a change is skipped before its refusal is recorded");
@@ -236,7 +241,7 @@ bool sim_early_on_reply(struct sim_call *c, const struct fs_outcome *outcome)
         sim.seen.resent_late++;
         return true;
     }
-    if (c->slot || c->request.stream.role != STREAM_EARLY)
+    if (c->slot || c->request.early.role != EARLY_ALLOWED)
         return false;
     sim_check(sim.has_lease || c->was_forgotten, "a change returns early without a lease");
     c->returned = outcome->offset;
@@ -256,7 +261,7 @@ static bool is_due(const struct sim_call *c, const struct sim_call *read)
 
 static bool precedes(const struct sim_call *a, const struct sim_call *b)
 {
-    return a->slot ? !b->slot || a->slot < b->slot : has_returned_before(a, b);
+    return a->slot ? !b->slot || a->passed < b->passed : has_returned_before(a, b);
 }
 
 /* The file shows @id, where changes of @kind replace each other. */
