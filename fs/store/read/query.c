@@ -239,7 +239,6 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
         return 0;
     if (size > inode.attr.size - offset)
         size = inode.attr.size - offset;
-
     if (size == 0)
         return 0;
 
@@ -255,7 +254,8 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
         struct chunk_view view;
         struct iovec pieces[CHUNK_PARTS_MAX + 1];
         struct chunk_position chunk = {inode.data, at / CHUNK_SIZE};
-        if (is_warm && !warm_chunk_read(r->s, r->txn, chunk, (struct byte_range){start, end}, &view)) {
+        struct byte_range range = {start, end};
+        if (is_warm && !warm_chunk_read(r->s, r->txn, chunk, range, &view)) {
             is_warm = false;
             prefetch_chunks(r->s, r->txn, inode.data, chunk.index, MAX(last, chunk.index));
             prefetch_following(r->s, r->txn, inode.data, first, last);

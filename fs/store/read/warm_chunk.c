@@ -100,7 +100,8 @@ static bool read_body(const struct store *base, MDB_txn *txn, const struct recor
 /* A chunk without a body is short, or in the write buffer, or was stored by an early release. */
 static bool read_value(const struct store *base, const struct record *r, struct chunk_view *view)
 {
-    view->parts[view->count++] = (struct iovec){(void *)(r->bytes + CHUNK_HEAD_SIZE), view->size};
+    view->parts[view->count++] =
+        (struct iovec){(void *)(r->bytes + CHUNK_HEAD_SIZE), r->size - CHUNK_HEAD_SIZE};
     return map_is_in_memory(base, view->parts, 1) &&
            chunk_checksum_is(r->bytes, chunk_view_hash(view));
 }
