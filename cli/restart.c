@@ -1,6 +1,7 @@
 /* cli/restart.c: `paxfs restart`. A script restarts one host after another, so the
  * command waits until the host works again: otherwise two voters would be out at the same time. */
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -73,11 +74,24 @@ static pid_t await_next(const char *state_dir, pid_t previous)
 }
 
 /* Only the last release has buffers that are no early changes (node/host/old_buffers.h). */
-static bool has_stranded_buffers(const msgpack_object *status)
+static bool has_buffers(const msgpack_object *status, uint64_t age_ms)
 {
     const msgpack_object *ahead = admin_get(status, "ahead");
     return admin_get_u64(ahead, "early_unconfirmed", 0) == 0 &&
-           admin_get_u64(ahead, "buffered_oldest_ms", 0) >= STRANDED_MS;
+           admin_get_u64(ahead, "buffered_bytes", 0) > 0 &&
+           admin_get_u64(ahead, "buffered_oldest_ms", 0) >= age_ms;
+}
+
+/* One status cannot tell a recent buffer that is stranded from one that is about to be sent. */
+static bool are_buffers_stranded(const char *state_dir)
+{
+    struct admin_response status;
+    poll(nullptr, 0, STRANDED_MS);
+    if (daemon_status(state_dir, &status) < 0)
+        return true;
+    bool are_stranded = has_buffers(&status.result, STRANDED_MS);
+    admin_response_deinit(&status);
+    return are_stranded;
 }
 
 /* Returns false after printing an error. */
@@ -87,16 +101,16 @@ static bool may_restart(const char *state_dir)
     if (asking_call(state_dir, "status", nullptr, &status) < 0)
         return false;
     bool is_old = old_cluster_is_running(&status.result);
-    bool has_buffers = has_stranded_buffers(&status.result);
+    bool is_stranded = has_buffers(&status.result, 0) && are_buffers_stranded(state_dir);
     admin_response_deinit(&status);
     if (is_old)
         complain("%s: the daemon was not restarted: %s", asking_command(),
                  old_cluster_advise((char[ADVICE_SIZE]){}));
-    else if (has_buffers)
+    else if (is_stranded)
         complain("%s: the daemon was not restarted, because it has buffered writes that the new "
                  "version could not send; wait until this host has a quorum, and then run %s",
                  asking_command(), COMMAND("restart"));
-    return !is_old && !has_buffers;
+    return !is_old && !is_stranded;
 }
 
 /* The holder starts the next daemon, so this does not depend on systemd. */
