@@ -127,7 +127,8 @@ CLOSED = {"the written descriptor": lambda job: job.fd("file"),
 def a_close_waits_for_earlier_buffered_writes(c):
     def prepare(job):
         job.closed = choose(job)
-        return [job.overwrite("file", b"new"), (os.close, job.fd("file", os.O_RDONLY))] # a reader does not wait
+        job.fd("read")
+        return [job.overwrite("file", b"new"), (os.close, job.fd("read", os.O_RDONLY))] # a reader does not wait
 
     with early_changes.scene(streams.up(c)) as s:
         for what, choose in CLOSED.items():
