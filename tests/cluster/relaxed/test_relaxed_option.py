@@ -160,7 +160,7 @@ def a_stop_without_a_quorum_warns_and_the_next_daemon_writes_late(c):
     with stranded(c, 1) as name:
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
         output = paxfs(c, 1, "stop").output
-        check("with the option relaxed" in output and "write_refused in the daemon's log" in output, output)
+        check("writes have returned" in output and "write_refused in the daemon's log" in output, output)
     c.start(1)
     await_late_write(c, name)
 
@@ -172,7 +172,7 @@ def a_stop_directly_after_a_stranded_write_warns(c):
     with stranded(c, 1) as name:
         output = paxfs(c, 1, "stop").output
         check(read(c.mnt(2, name)) == OLD, "the write was not stranded")
-    check("with the option relaxed" in output, output)
+    check("writes have returned" in output, output)
     c.start(1)
     await_late_write(c, name)
 
@@ -188,7 +188,7 @@ def a_stop_after_a_sync_prints_no_warning(c):
     wait_until(is_early, 20, "n1 replies early")
     run("sync", "-d", path)
     output = paxfs(c, 1, "stop").output
-    check("option relaxed" not in output, output)
+    check("writes have returned" not in output, output)
 
 
 @test(up=False)
@@ -209,7 +209,7 @@ def a_restart_after_an_unmount_warns_and_the_next_daemon_writes_late(c):
         run(PAXFS, "umount", c.mnt(1))
         wait_until(lambda: c.status(1)["mount"] is None, 20, "n1 has no mount")
         output = paxfs(c, 1, "restart", expect=None).output
-        check("with the option relaxed" in output, output)
+        check("writes have returned" in output, output)
     await_late_write(c, name)
 
 
