@@ -84,7 +84,7 @@ def a_lost_log_repeats_no_buffer(c):
         lose_log(c, k, other)
     stream.abandon()
     check(read(c.mnt(other, stream.name)) == later, "a buffer has replaced a later write")
-    check("event=write_refused" in c.log(k), "the loss of the buffer is not reported")
+    wait_until(lambda: "changes_lost" in outages.reasons(c, k), 20, "the loss of the writes is reported")
 
 
 connections = {}
