@@ -11,7 +11,7 @@ ENDED = errno.ENOTCONN, errno.ECONNABORTED
 LATER = b"L" * len(CHANGED)
 
 
-def lose_log(c, k, other):
+def lose_log(c, k, other, stops_mount=False):
     """Also ends the network faults, and waits for the rejoin."""
     node_id = member(c, other, "n%d" % k)["node_id"]
     outages.stop_daemon(c, k)
@@ -19,7 +19,10 @@ def lose_log(c, k, other):
     outages.crash_daemon(c, k)
     c.heal()
     await_back(c, k, other, node_id)
-    wait_until(lambda: os.path.exists(c.mnt(k, ".paxfs")), 30, "n%d has a mount" % k)
+    if stops_mount:
+        wait_until(lambda: {"changes_lost", "mount_stopped"} <= set(outages.reasons(c, k)), 20, "the loss is reported")
+    else:
+        wait_until(lambda: os.path.exists(c.mnt(k, ".paxfs")), 30, "n%d has a mount" % k)
 
 
 def await_call(s):
@@ -81,10 +84,9 @@ def a_lost_log_repeats_no_buffer(c):
                    "the connections to n%d are closed" % k)
         later = b"L" * stream.returned
         write(c.mnt(other, stream.name), later)
-        lose_log(c, k, other)
+        lose_log(c, k, other, stops_mount=True)
     stream.abandon()
     check(read(c.mnt(other, stream.name)) == later, "a buffer has replaced a later write")
-    wait_until(lambda: "changes_lost" in outages.reasons(c, k), 20, "the loss of the writes is reported")
 
 
 connections = {}
