@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "fs/fuse/open_mode.h"
-#include "fs/fuse/ops/early.h"
+#include "fs/fuse/buffered.h"
 #include "fs/fuse/refused_pages.h"
 #include "fs/fuse/system/service.h"
 
@@ -221,7 +221,10 @@ void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
 {
     pages_on_release(f->caches.pages, ino, flags);
     refused_pages_on_release(f, ino);
-    early_on_release(f, ino, handle);
+    buffered_on_release(f, handle);
+    if (refusals_exist(f->config.refusals) && !open_files_are_incomplete(f->open_files) &&
+        !open_files_have(f->open_files, ino, USE_WRITE))
+        refusals_on_file_closed(f->config.refusals, ino);
     uring_on_release(&f->uring_guard, handle);
 }
 

@@ -15,7 +15,7 @@
 #include "fs/fuse/settle.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
-#include "fs/fuse/ops/early.h"
+#include "fs/fuse/buffered.h"
 #include "fs/fuse/locks/database_guard.h"
 #include "fs/fuse/locks/fencing.h"
 #include "fs/fuse/locks/frontend_closes.h"
@@ -477,7 +477,7 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     if (may_be_held)
         unlock(fuse, FS_LOCK_LEAVE, ino, &lock, true);
     else
-        early_on_flush(fuse, ino, file->fh);
+        buffered_on_flush(fuse, ino, file->fh);
 }
 
 static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)

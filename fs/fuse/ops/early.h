@@ -1,6 +1,6 @@
 /* fs/fuse/ops/early.h: the mount's part in early changes (docs/internals/early-changes.md). It
- * marks the changes that may return early, makes a close wait for them, and reacts when the node
- * reports one as refused. Worker threads. */
+ * marks the changes that may return early, and reacts when the node reports one as refused.
+ * Worker threads. */
 #ifndef FS_FUSE_OPS_EARLY_H
 #define FS_FUSE_OPS_EARLY_H
 
@@ -13,8 +13,5 @@ void early_classify(fuse_req_t fuse, const struct fs_command *command, int flags
                     struct request_early *early);
 /* Call it for every change, which may give a file the name of a FILE-wal. */
 void early_note_name(struct frontend *f, const struct fs_command *command);
-/* Serves a FLUSH that releases no lock. */
-void early_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle);
-void early_on_release(struct frontend *f, uint64_t ino, uint64_t handle);
 
 #endif

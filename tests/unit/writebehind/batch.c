@@ -7,6 +7,7 @@
 
 #include "base/prng.h"
 #include "fs/store/claims.h"
+#include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
@@ -295,9 +296,10 @@ Test(batch, the_store_has_the_same_files_as_after_a_slot_for_each_change)
         memset(ends, 0, sizeof ends);
         for (size_t i = 0; i < ROUNDS; i++)
             joined += compare_one_batch();
-        cr_expect_gt(joined, 100);
+        expect_reached("joined writes", joined, 101);
         cr_expect(store_fixture_is_sound(&together));
         store_fixture_deinit(&together);
         store_fixture_deinit(&singly);
     }
+    cr_expect(reached_all());
 }
