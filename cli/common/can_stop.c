@@ -86,8 +86,8 @@ void can_stop_warn_of_unmount(const char *state_dir, bool is_synced)
     warn_of_refusals(&status.result);
     if (!is_synced && has_unconfirmed_early_changes(&status.result))
         complain("warning: with the option relaxed or buffered, writes have returned that no "
-                 "majority has "
-                 "confirmed; do not stop or restart the daemon until it has sent them");
+                 "majority has confirmed; do not stop or restart the daemon until it has sent "
+                 "them, or those of a service that held a lock are refused");
     admin_response_deinit(&status);
 }
 
@@ -110,8 +110,9 @@ void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object 
     warn_of_refusals(status);
     if (has_unconfirmed_early_changes(status) && are_early_changes_stranded(state_dir))
         complain("warning: with the option relaxed or buffered, writes have returned that no "
-                 "majority has "
-                 "confirmed, and they can be lost; after the next start, look for refused files in "
-                 "%s, and for the events write_refused in the daemon's log",
+                 "majority has confirmed. The next daemon sends them, but they can be lost if "
+                 "their service held a lock or another host changes their file; after the next "
+                 "start, look for refused files in %s, and for the events write_refused in the "
+                 "daemon's log",
                  COMMAND("status"));
 }

@@ -216,7 +216,8 @@ const char *remedy_refusal_cause(int error)
     case ESTALE:
         return "another host has changed or deleted the file meanwhile";
     case ENOTCONN:
-        return "the mount ended before the changes could be sent";
+        return "the mount ended before the changes could be sent, and so did a lock that may have "
+               "guarded them";
     case ECANCELED:
         return "the previous version could not send them before the upgrade";
     case EIO:
