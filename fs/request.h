@@ -43,12 +43,11 @@ struct request_early {
     uint16_t service; /* of the caller of a change that may be early */
 };
 
-/* A write that may have RWF_APPEND or RWF_NOAPPEND (fs/fuse/ops/append.h). All zeros for any other
- * request. */
+/* A write that may have RWF_APPEND (fs/fuse/ops/append.h). All zeros for any other request. */
 struct request_append {
     /* Called when the write becomes synchronous, without a lock. May replace its bytes. */
     void (*examine)(struct request *r);
-    const struct doubted_sizes *doubted; /* NULL: the size of any file is doubted */
+    const struct doubted_sizes *doubted;
 };
 
 /* The state of a request in node/writebehind, which alone changes it. */

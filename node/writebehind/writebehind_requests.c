@@ -189,13 +189,12 @@ static enum claimer_path choose(struct writebehind *w, const struct claimer_inod
     return reads_hold_changes(reads) ? CLAIMER_WAIT : path;
 }
 
-/* It matters whether @write appends, because its offset is not the end of its file. */
+/* @write could be an append to an earlier end of its file. */
 static bool needs_examination(struct store *on, const struct request *r,
                               const struct fs_command *write)
 {
     struct inode inode;
-    return r->append.examine &&
-           (!r->append.doubted || doubted_sizes_has(r->append.doubted, write->ino)) &&
+    return r->append.examine && doubted_sizes_has(r->append.doubted, write->ino) &&
            (inode_get(on, write->ino, &inode) < 0 || inode.attr.size != write->offset);
 }
 

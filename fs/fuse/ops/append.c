@@ -43,48 +43,27 @@ static bool may_be_at_cached_size(const struct call *c)
            doubted_sizes_has(&c->frontend->doubted_sizes, c->u.change.ino);
 }
 
-static void set_flags(struct request *r, uint32_t set, uint32_t cleared)
-{
-    struct fs_command write;
-    uint8_t *bytes = r->bytes;
-    int rc = fs_command_decode(bytes, r->size, &write);
-    ASSERT(rc == 0);
-    write.flags = (write.flags | set) & ~cleared;
-    rc = request_encode(r, &write);
-    ASSERT(rc == 0); /* the write would go to a wrong place otherwise */
-    free(bytes);
-}
-
 /* A call is cancelled before an early reply, so a wrong result after that reply has no effect. */
 static void examine(struct request *r)
 {
     const struct call *c = container_of(r, struct call, request);
-    if (may_be_at_cached_size(c) && caller_appends(c->caller, &c->is_claimable))
-        set_flags(r, FS_WRITE_APPEND, 0);
-}
-
-static void examine_append(struct request *r)
-{
-    const struct call *c = container_of(r, struct call, request);
-    if (caller_writes_in_place(c->caller, &c->is_claimable))
-        set_flags(r, 0, FS_WRITE_APPEND);
-}
-
-static void prepare_append(struct call *c, struct fs_command *write)
-{
-    bool may_wait = c->request.early.role == EARLY_ALLOWED &&
-                    look_attr(&worker_self()->look, write->ino, nullptr, 0).size == write->offset;
-    if (may_wait)
-        c->request.append = (struct request_append){examine_append, nullptr};
-    if (may_wait || !caller_writes_in_place(c->caller, nullptr))
-        write->flags |= FS_WRITE_APPEND;
+    if (!may_be_at_cached_size(c) || !caller_appends(c->caller, &c->is_claimable))
+        return;
+    struct fs_command write;
+    uint8_t *bytes = r->bytes;
+    int rc = fs_command_decode(bytes, r->size, &write);
+    ASSERT(rc == 0);
+    write.flags |= FS_WRITE_APPEND;
+    rc = request_encode(r, &write);
+    ASSERT(rc == 0); /* the write would overwrite data otherwise */
+    free(bytes);
 }
 
 void append_prepare(struct call *c, struct fs_command *write)
 {
     struct frontend *f = c->frontend;
     if (c->u.change.open_flags & O_APPEND) {
-        prepare_append(c, write);
+        write->flags |= caller_writes_in_place(c->caller) ? 0 : FS_WRITE_APPEND;
         return;
     }
     if (frontend_is_inherited(f, write->ino))

@@ -10,7 +10,7 @@
  * - The write uses write-behind. No other host's change can precede it, so its offset is right.
  * - Its offset differs from that size, so it is no append.
  *
- * Likewise, RWF_NOAPPEND makes no difference to an early write at the end of its file.
+ * RWF_NOAPPEND is always queried: even at the end of its file, it decides where a late change goes.
  *
  * Only the node knows which path a write takes, so it calls back (struct request_append). */
 #ifndef FS_FUSE_OPS_APPEND_H

@@ -226,9 +226,9 @@ static uint64_t write_flags_of(pid_t thread, const _Atomic bool *is_waiting)
     return call.number == SYS_pwritev2 && !call.is_copied ? call.arguments[5] : 0;
 }
 
-bool caller_writes_in_place(pid_t thread, const _Atomic bool *is_waiting)
+bool caller_writes_in_place(pid_t thread)
 {
-    return write_flags_of(thread, is_waiting) & WRITE_IN_PLACE;
+    return write_flags_of(thread, NULL) & WRITE_IN_PLACE;
 }
 
 bool caller_appends(pid_t thread, const _Atomic bool *is_waiting)

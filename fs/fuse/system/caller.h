@@ -33,8 +33,8 @@ bool caller_only_reads(pid_t thread);
 enum caller_lock { CALLER_LOCK_UNKNOWN, CALLER_LOCK_OF_PROCESS, CALLER_LOCK_OF_OPEN_FILE };
 enum caller_lock caller_lock_kind(pid_t thread);
 /* @thread writes by pwritev2(RWF_NOAPPEND): where it says, also through a descriptor that appends.
- * musl's pwrite() does. False also where nobody can tell. Waits as caller_appends(). */
-bool caller_writes_in_place(pid_t thread, const _Atomic bool *is_waiting);
+ * musl's pwrite() does. False also where nobody can tell. */
+bool caller_writes_in_place(pid_t thread);
 /* @thread is known to be in pwritev2(RWF_APPEND). Waits until it sleeps, for at most a second, and
  * only while *@is_waiting; NULL if no other thread can answer its call. */
 bool caller_appends(pid_t thread, const _Atomic bool *is_waiting);

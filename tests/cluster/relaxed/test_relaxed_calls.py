@@ -222,6 +222,18 @@ def an_early_write_with_rwf_noappend_goes_to_its_offset(c):
         wait_until(check_writes, 20, "all writes are early")
 
 
+@test(up=False)
+def a_late_write_with_rwf_noappend_does_not_move_to_the_new_end(c):
+    if kernel() < (6, 9):
+        skip("needs RWF_NOAPPEND (Linux 6.9)")
+    with scene(c) as s:
+        with stranded(s, lambda job: [(os.pwritev, job.appender("file"), [b"late"], 10, RWF_NOAPPEND)]) as job:
+            with open(job.there("file"), "ab") as f:
+                f.write(b"other")
+        job.check_file("file", b"0123456789other")
+        job.check_refused("file")
+
+
 # ---- during a cut
 
 @test(up=False)
