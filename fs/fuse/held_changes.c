@@ -298,12 +298,15 @@ static bool is_write(const struct call *c)
     return c->u.change.pages == CHANGE_WRITES_DIRECT || c->u.change.pages == CHANGE_WRITES_CACHED;
 }
 
-/* The kernel learns neither where an append has gone, nor that a write has cleared setuid. */
+/* The kernel learns neither where an append has gone, nor that a write has cleared setuid. Nor does
+ * it learn the mode that an ACL sets, but it requests the attributes before it next uses that. */
 static bool await_round(struct job *job)
 {
     struct call *c = job->call;
     struct frontend *f = c->frontend;
     struct doubt doubt = {};
+    if (c->op == FS_SET_ACL)
+        doubts_add(f->caches.doubts, job->ino, (struct doubt){.has_old_rights = true}, 0);
     if (is_write(c) && job->outcome.offset != c->u.change.offset)
         doubt = (struct doubt){MIN(job->outcome.offset, c->u.change.offset), .to = UINT64_MAX};
     if (c->u.change.question == EXCHANGE_DATA && !has_forced_reply(c))

@@ -1,8 +1,9 @@
 """Once a change of a mode or an owner has returned, the permission checks of all other hosts use it."""
-import os
+import os, struct
 
 from exact_rounds import WRITER, check_rounds, new_file, new_name, on_each_reader, pollers, text
-from files import write
+from files import ACL_ACCESS, write
+from harness import run, test
 from read_paths import USER, descriptor, is_permitted
 
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
@@ -76,3 +77,16 @@ def a_revoked_search_permission_fails_beside_other_calls(c, k):
     there, here = new_directory(c, k)
     with descriptor(here, DIRECTORY) as fd, pollers(lambda: (os.stat(here), os.listdir(here))):
         check_rounds("a lookup on n%d" % k, 200, play)
+
+
+@test(shared=True)
+def the_mode_of_an_acl_applies_on_its_own_host_directly_after_a_chmod(c):
+    """The daemon voids attribute replies while another process may not have received the reply to its chmod."""
+    def play(number):
+        others = 4 * (number % 2)
+        run("chmod", "70%d" % (4 - others), path)
+        os.setxattr(path, ACL_ACCESS, struct.pack("<I" + "HHi" * 3, 2, 1, 7, -1, 4, 0, -1, 0x20, others, -1))
+        return is_permitted(lambda: os.close(os.open(os.path.basename(path), os.O_RDONLY))), others != 0
+    os.chdir(c.mnt(WRITER))
+    for path in new_file(c, WRITER, b"data")[0], new_directory(c, WRITER)[0]:
+        check_rounds("open of " + path, 10, play)
