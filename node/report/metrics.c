@@ -135,7 +135,7 @@ static const struct number of_status[] = {
     {"paxfs_buffered_bytes", GAUGE, "ahead.buffered_bytes",
      "Size of the returned writes that a majority has not confirmed yet.", 0},
     {"paxfs_buffered_refused_files", GAUGE, "ahead.refused_files",
-     "Files that lack changes which had returned on this host, and were then refused.", 0},
+     "Files that lack their end because buffered writes of this host were refused.", 0},
     {"paxfs_claims_yielded_total", COUNTER, "ahead.yields",
      "Times that this host has given up its claims.", 0},
     {"paxfs_terms_ended_total", COUNTER, "ahead.terms_ended",

@@ -548,6 +548,37 @@ Test(dropper, a_write_that_a_truncation_has_overtaken_leaves_the_smaller_size)
     close(file);
 }
 
+static void end_blocker(struct job *)
+{
+}
+
+/* A round's raise can wait for the page of a READ, and that READ for the end of the truncation. */
+Test(dropper, a_truncation_does_not_queue_behind_the_measurement_of_a_read)
+{
+    char byte;
+    struct frontend *f = local_backend_frontend(backend);
+    struct call call = {.frontend = f};
+    struct job measurement = {.call = &call};
+    uint64_t ino = fill(100);
+    cr_assert_eq(pread(file, &byte, 1, 0), 1);
+    is_blocking = true;
+    dropper_start_task(f, ino, block_drops, 0);
+    doubts_add(f->caches.doubts, ino, (struct doubt){.may_be_large = true}, 0);
+    doubts_set_raising(f->caches.doubts, ino, true);
+    job_drop(&measurement, ~ino, block_replies, end_blocker);
+    pthread_t caller;
+    struct timespec deadline = {.tv_sec = time(nullptr) + 30};
+    cr_assert_eq(pthread_create(&caller, nullptr, truncate_file, nullptr), 0);
+    int rc = pthread_timedjoin_np(caller, nullptr, &deadline);
+    cr_expect_eq(rc, 0, "the truncation waits for the READ");
+    doubts_set_raising(f->caches.doubts, ino, false);
+    is_blocking = false;
+    if (rc)
+        cr_assert_eq(pthread_join(caller, nullptr), 0);
+    close(file);
+    stop(); /* before the job goes out of scope */
+}
+
 Test(dropper, a_write_fails_when_the_mount_ends)
 {
     char bytes[4] = {0};
