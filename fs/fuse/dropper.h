@@ -71,6 +71,19 @@ struct job {
 struct job *job_new(struct call *c, uint64_t ino, resume_fn *resume);
 /* Lets a copy of @op wait. Returns nullptr if it has its reply already. */
 struct job *job_new_read(const struct read_op *op, uint64_t ino, resume_fn *resume);
+/* The drops of a file have its inode number as their key. A drop can wait for the page of a READ,
+ * that READ for a truncation, and the truncation for a drop, so the other two have their own keys.
+ */
+static inline uint64_t key_of_short_read(uint64_t ino)
+{
+    return ino ^ (UINT64_C(1) << 63);
+}
+
+static inline uint64_t key_of_truncation(uint64_t ino)
+{
+    return ino ^ (UINT64_C(3) << 62);
+}
+
 /* Calls @drop in the pool, behind the other work of @key, and then continues with @next. If the
  * mount is ending, @drop is omitted. */
 void job_drop(struct job *job, uint64_t key, job_fn *drop, job_fn *next);

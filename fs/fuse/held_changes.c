@@ -333,10 +333,7 @@ static void outlast_raise(struct job *job)
         dropper_sleep(POLL_NS);
 }
 
-/* A round that has read the size before this truncation must not raise the kernel's after it.
- *
- * The raise can wait for the page of a READ, whose measurement waits for this truncation. The job
- * therefore has the key of neither. */
+/* A round that has read the size before this truncation must not raise the kernel's after it. */
 static bool await_raise(struct job *job)
 {
     const struct call *c = job->call;
@@ -344,7 +341,7 @@ static bool await_raise(struct job *job)
         !doubts_is_raising(c->frontend->caches.doubts, job->ino))
         return false;
     hold(job);
-    job_drop(job, ~job->ino ^ (UINT64_C(1) << 62), outlast_raise, continue_stages);
+    job_drop(job, key_of_truncation(job->ino), outlast_raise, continue_stages);
     return true;
 }
 

@@ -401,12 +401,11 @@ static void lower_size(struct job *job)
     op->has_wrong_size = finding == IS_WRONG;
 }
 
-/* The file's drops wait for the page of this READ, so it has a key of its own. */
 void settle_end(const struct read_op *op, resume_fn *resume)
 {
     struct job *job = job_new_read(op, op->ino, resume);
     if (job)
-        job_drop(job, ~job->ino, lower_size, job_finish);
+        job_drop(job, key_of_short_read(job->ino), lower_size, job_finish);
 }
 
 /* ---- for the node ---- */

@@ -565,7 +565,7 @@ Test(dropper, a_truncation_does_not_queue_behind_the_measurement_of_a_read)
     dropper_start_task(f, ino, block_drops, 0);
     doubts_add(f->caches.doubts, ino, (struct doubt){.may_be_large = true}, 0);
     doubts_set_raising(f->caches.doubts, ino, true);
-    job_drop(&measurement, ~ino, block_replies, end_blocker);
+    job_drop(&measurement, key_of_short_read(ino), block_replies, end_blocker);
     pthread_t caller;
     struct timespec deadline = {.tv_sec = time(nullptr) + 30};
     cr_assert_eq(pthread_create(&caller, nullptr, truncate_file, nullptr), 0);
