@@ -12,12 +12,12 @@ void can_stop_await_evidence(void);
 /* Returns 0 if the other hosts can spare this one and it could rejoin them, and otherwise 1. */
 int can_stop_exit(const msgpack_object *status);
 void can_stop_print(FILE *out, const msgpack_object *status);
-/* Repeats the report of refused writes, which ends with the daemon. The
- * program that made them may have received no error. Unless the mount has just been
- * synced, also warns of early changes that the daemon has yet to send. */
+/* Repeats the report of refused writes, which ends with the daemon. The program that made them may
+ * have received no error. Unless the mount has just been synced, also warns of early changes that
+ * the daemon has yet to send. */
 void can_stop_warn_of_unmount(const char *state_dir, bool is_synced);
-/* The daemon is about to exit without passing a mount to the next one, which then cannot write its
- * early changes late. Also repeats the report of refused writes. */
+/* The daemon is about to exit without passing a mount to the next one, so the locks that guard its
+ * early changes end. Also repeats the report of refused writes. */
 void can_stop_warn_of_early_changes(const char *state_dir, const msgpack_object *status);
 
 #endif

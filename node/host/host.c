@@ -241,7 +241,7 @@ void host_apply_decided(struct host *h)
         driver_apply_batch(h->driver);
 }
 
-bool host_is_relaxed(const struct host *h)
+bool host_permits_early(const struct host *h)
 {
     return h->mount.frontend && (h->mount.is_relaxed || h->mount.is_buffered);
 }
@@ -263,7 +263,7 @@ void host_send_status(struct host *h)
                                         .verify_nonce = h->digest_nonce,
                                         .mounted = h->mount.frontend != NULL,
                                         .mount_fails = h->mount.is_failing,
-                                        .is_relaxed = host_is_relaxed(h),
+                                        .is_relaxed = host_permits_early(h),
                                         .met = host_met(h),
                                         .capacity = room_for_files(h),
                                         .disk_short = h->room.is_paused}};

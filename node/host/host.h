@@ -243,7 +243,7 @@ void host_drain_submitted(struct host *h);
 /* Applies the slots that wait for a larger batch (node/engine/gathering.h), before a report. */
 void host_apply_decided(struct host *h);
 /* The mount has the option `relaxed` or `buffered`. */
-bool host_is_relaxed(const struct host *h);
+bool host_permits_early(const struct host *h);
 /* Sends this host's status to the members. */
 void host_send_status(struct host *h);
 struct peer_traffic host_traffic(const struct host *h);

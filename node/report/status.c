@@ -256,7 +256,7 @@ static void pack_member(struct buffer *b, const struct sources *s, const struct 
     pack_key_bool(b, "mounted",
                   is_self ? h->mount.frontend != NULL : roster_is_up(h, seat) && m->status.mounted);
     pack_key_bool(b, "relaxed",
-                  is_self ? host_is_relaxed(h) : roster_is_up(h, seat) && m->status.is_relaxed);
+                  is_self ? host_permits_early(h) : roster_is_up(h, seat) && m->status.is_relaxed);
     pack_key_u64(b, "capacity", is_self ? room_for_files(h) : m->status.capacity);
     pack_key_bool(b, "disk_short", is_self ? h->room.is_paused : m->status.disk_short);
     pack_key_u64(b, "digest_slot", is_self ? h->digest_slot : m->status.digest_slot);
