@@ -536,6 +536,8 @@ Test(dropper, a_write_that_a_truncation_has_overtaken_leaves_the_smaller_size)
     is_blocking = true;
     job_continue(&blocker, block_replies);
     cr_assert_eq(pthread_create(&writer, nullptr, write_one, &fd), 0);
+    while (stored_size(ino) != 6) /* a write also has WAIT_PAGES just before it is submitted */
+        usleep(100);
     await_reason(WAIT_PAGES);
     cr_expect_eq(set_size(ino, 1).error, 0);
     await_settled(ino);
