@@ -16,7 +16,7 @@
 #include "differential/aio_transfer.h"
 
 enum { PAGE = 4096, STEPS = 200, SIZE_LIMIT = 4 * PAGE, FAILING_SIZE = 1 << 20 };
-/* No step uses this offset. paxfs may refuse io_uring at the file position (EXCEPTIONS.md). */
+/* No step uses this offset. paxfs may refuse io_uring at the file position (consistency.md). */
 enum { PARKED = 1 << 30 };
 
 /* The `flags` of a read or write. */
@@ -155,7 +155,7 @@ static int64_t do_read(const struct step *s, int fd, uint64_t *hash)
 {
     struct transfer t = transfer_of(s, fd);
     struct stat st;
-    /* io_uring can be refused after a short read (EXCEPTIONS.md). Below LEVEL_SETTLING, both it
+    /* io_uring can be refused after a short read (consistency.md). Below LEVEL_SETTLING, both it
      * and AIO can report the end of the file at the cached size. */
     int64_t size = perform(s, &t);
     if (size == -EINTR && s->flags == BY_URING)

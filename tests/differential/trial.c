@@ -24,8 +24,8 @@ void sequence_make(uint64_t seed, uint32_t hosts, struct sequence *q)
 }
 
 /* Where a descriptor that appends stands afterwards is the kernel's guess, made before the cluster
- * chose the place, and so is the size that reads on this host go by, for a moment (EXCEPTIONS.md): it
- * goes on from the right place, once its kernel knows the size. */
+ * chose the place, and so is the size that reads on this host go by, for a moment (consistency.md):
+ * it goes on from the right place, once its kernel knows the size. */
 static void put_position_right(struct world *w, const struct step *s)
 {
     const struct handle *h = &w->handles[s->handle];

@@ -193,7 +193,7 @@ static void do_write(struct step *s, enum way way)
     noise(s->size);
     must(transfer(s, way, true, (size_t)s->size) == s->size, "a write fails", s->from);
     written(s->from, s->size);
-    /* Its kernel may have thought the end elsewhere, and do so for a moment more (EXCEPTIONS.md).
+    /* Its kernel may have thought the end elsewhere, and do so for a moment more (consistency.md).
      */
     for (int i = 0;
          way == APPEND && i < LOOKS_MAX && lseek(file.fd[s->host][BOTH], 0, SEEK_END) != file.size;

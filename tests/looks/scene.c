@@ -73,7 +73,7 @@ static bool shows_file(const struct state *state, const struct result *result, u
         (result->error == ESTALE || result->error == ENOENT))
         return true;
     if (!result->id && S_ISDIR(file->mode) && result->error == ESTALE)
-        return true; /* a moved directory; see docs/internals/rare-cases.md */
+        return true; /* a moved directory; see docs/reference/consistency.md */
     if (result->of == RESULT_PERMISSION)
         return result->error == (result->is_other && !(file->mode & S_IRGRP) ? EACCES : 0);
     if (result->error != 0)
@@ -156,7 +156,7 @@ static bool is_kept(const struct scene *s, uint64_t number)
 }
 
 /* Until a truncate returns, its host may show the old size although other hosts have shown the new
- * one; see docs/EXCEPTIONS.md. */
+ * one; see docs/reference/consistency.md. */
 uint64_t scene_earliest(const struct scene *s, uint32_t host, enum result_kind of)
 {
     uint64_t returned = s->returned, seen = s->seen;

@@ -205,7 +205,7 @@ def change_cells(path, cells, barrier, seed):
     """Only this process changes @cells, so every read has one right result. Returns their last contents."""
     rng, expected = random.Random(seed), {cell.start: b"." * (cell.stop - cell.start) for cell in cells}
     with mapped(path) as (fd, pages):
-        # Before Linux 6.6, O_RDWR writes through the page cache (docs/reference/data-loss.md).
+        # Before Linux 6.6, O_RDWR writes through the page cache (docs/reference/platforms.md).
         writer = fd if kernel() >= (6, 6) else os.open(path, os.O_WRONLY)
         barrier.wait()
         for _ in range(STEP_COUNT):

@@ -140,7 +140,7 @@ def writeback_is_refused_only_for_the_fenced_service(c):
         unmapped.close()
         unmapped.check_contains(ORIGINAL)
         doomed.process.end()
-        for mapping in overwritten, doomed: # no call has reported their writebacks yet (docs/EXCEPTIONS.md)
+        for mapping in overwritten, doomed: # no call has reported their writebacks yet (docs/reference/consistency.md)
             check(s.witness.errno(read, s.here(mapping.name)) in (0, errno.EIO), "the first read has another error")
         overwritten.check_contains(NEW)
         doomed.check_contains(ORIGINAL)

@@ -34,7 +34,7 @@ class Process:
         self.run, self.number, self.counts = run, number, collections.Counter()
         self.both, self.reader, self.writer, self.direct = (
             os.open(run.path, flags) for flags in (os.O_RDWR, os.O_RDONLY, os.O_WRONLY, os.O_RDWR | os.O_DIRECT))
-        # io_uring cannot repeat an explicit offset that equals the file position (docs/EXCEPTIONS.md).
+        # io_uring cannot repeat an explicit offset that equals the file position (docs/reference/consistency.md).
         for fd in self.both, self.reader, self.writer, self.direct:
             os.lseek(fd, SIZE, os.SEEK_SET)
         self.source = os.open("%s.source%d" % (run.path, number), os.O_RDONLY)
@@ -44,7 +44,7 @@ class Process:
             for fd in self.both, self.reader:
                 os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
         self.pipe, self.buffer, self.interfaces = os.pipe(), Buffer(bytes(PAGE)), Interfaces()
-        # Before Linux 6.6, O_RDWR writes through the page cache (docs/reference/data-loss.md).
+        # Before Linux 6.6, O_RDWR writes through the page cache (docs/reference/platforms.md).
         self.target = self.both if run.is_ext4 or kernel() >= (6, 6) else self.writer
 
     def choose(self, ways, cell):
