@@ -1,5 +1,5 @@
 /* Sessions, locks and fences in the model, after docs/internals/locks.md and
- * docs/reference/fencing.md. Every lock is a non-blocking flock through a handle of its own;
+ * docs/reference/locks.md. Every lock is a non-blocking flock through a handle of its own;
  * tests/model/locks_ahead.c has ranges and waiting requests. */
 #include <fcntl.h>
 
