@@ -210,7 +210,7 @@ class Reader:
         first = self._firsts()[i]
         try:
             found = read_file(self.directory, name)
-        except FreedWhileOpen as e: # see "Open files without a name" in docs/reference/data-loss.md
+        except FreedWhileOpen as e: # see "Open files without a name" in docs/reference/failures.md
             if not self.has_expired_since(e.opened):
                 raise
             last = self.ledger.accounts[i].started
