@@ -60,7 +60,7 @@ def check_alerts(machine):
     expect("paxfs-check --test", "curl has accepted")
     check("test message\n" in webhook.bodies.pop(), "the test message has not arrived")
 
-    unit, script = code_blocks("Monitoring", "OPERATING.md")[:2]
+    unit, script = code_blocks("Alerts by a command", "MONITORING.md")[:2]
     install(drop_in, unit)
     install("/usr/local/bin/notify-admin", script)
     odd = '"é" \\n %s\n\n'

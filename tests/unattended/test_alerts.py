@@ -156,7 +156,7 @@ def the_timer_runs_the_command_of_the_manual_once_even_with_a_full_disk(package)
             paxfs init --state /var/lib/paxfs-b --listen 10.0.0.1:7610
             paxfs mount /var/lib/paxfs-b /srv/b --update-fstab""")
         drop_in(machine, "paxfs-check.service",
-                code_blocks("Monitoring", "OPERATING.md")[0] + "[Unit]\nOnFailure=failure.service\n")
+                code_blocks("Alerts by a command", "MONITORING.md")[0] + "[Unit]\nOnFailure=failure.service\n")
         machine.run("sed 's/=5min/=1s/; s/=10s/=1ms/' /lib/systemd/system/paxfs-check.timer "
                     ">/etc/systemd/system/paxfs-check.timer && systemctl daemon-reload")
         run_checks([machine], "inactive", "inactive")
