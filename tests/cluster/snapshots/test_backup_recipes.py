@@ -1,4 +1,4 @@
-"""Runs the manual's recipes for rclone, restic, borg, SQLite, uploads and Samba."""
+"""Runs the manual's recipes for rclone, restic, borg, SQLite, uploads, Samba, deploys and moving data in."""
 import contextlib, glob, os, pathlib, re, signal, sqlite3, subprocess, time
 
 from backup_directories import Directory
@@ -305,3 +305,57 @@ def the_list_by_time_has_the_first_snapshot_of_each_second(c):
     check(pathlib.Path(c.mnt(1, "copy")).read_text() == "0", "the copy differs")
     snapshot(c, 1, "delete", *snapshot_names(c, 1))
     check(not os.listdir(top) and not first.exists(), "a deleted snapshot is still there")
+
+
+@test(nodes=1)
+def the_deploy_recipe_switches_between_complete_releases(c):
+    recipe, site = Recipe(c, "Atomic deploys"), pathlib.Path(c.mnt(1, "site"))
+    os.mkdir(c.dir + "/build")
+    for release in "42", "43":
+        pathlib.Path(c.dir, "build/index.html").write_text(release * int(release))
+        recipe.shell(recipe.blocks[0].replace("releases/42", "releases/" + release))
+        check((site / "current/index.html").read_text() == release * int(release), "%s is not current" % release)
+    recipe.shell("cd %s\n" % site + "\n".join(recipe.blocks[0].splitlines()[-3:]))
+    check((site / "current/index.html").read_text() == "42" * 42, "the rollback has had no effect")
+    check(sorted(os.listdir(site)) == ["current", "releases"], "the site has %s" % os.listdir(site))
+    check(os.listdir(site / "releases/42") == ["index.html"], "a link was made inside the previous release")
+
+
+def make_old_files(top):
+    """Files with everything that a copy can lose: a hard link, a hole, an owner, an ACL and an attribute."""
+    os.makedirs(top)
+    run("sh", "-ec", "echo one >one; ln one link; truncate -s 8M sparse; chown 1234:5678 sparse; echo old >obsolete;"
+        "setfacl -m u:1001:rw one; setfattr -n user.color -v red one", cwd=top)
+
+
+def check_moved_files(top, names):
+    check(sorted(os.listdir(top)) == names, "the copy has %s" % os.listdir(top))
+    sparse = os.stat(top + "/sparse")
+    check((sparse.st_uid, sparse.st_gid, sparse.st_size) == (1234, 5678, 8 * MIB), "sparse has %s" % (sparse,))
+    check(sparse.st_blocks * 512 < MIB, "the hole was filled")
+    check(os.path.samefile(top + "/one", top + "/link") and os.stat(top + "/one").st_nlink == 2, "wrong hard links")
+    check(sorted(os.listxattr(top + "/one")) == ["system.posix_acl_access", "user.color"], "wrong attributes")
+    check_says(run("getfacl", "-n", top + "/one"), "user:1001:rw-")
+
+
+@test(nodes=1)
+def the_recipe_for_moving_data_in_keeps_all_attributes_and_finds_no_difference(c):
+    recipe, old = Recipe(c, "Moving data in"), c.dir + "/old"
+    first, last = (block.replace("/mnt/old", old) for block in recipe.blocks)
+    make_old_files(old)
+    recipe.shell(first)
+    run("sh", "-ec", "rm obsolete; echo later >>one", cwd=old)
+    output = recipe.shell(last).output
+    check(not output, "the comparison has printed %s" % output)
+    check_moved_files(c.mnt(1, "data"), ["link", "one", "sparse"])
+
+
+@test(nodes=1)
+def the_brick_recipe_omits_the_links_and_attributes_of_glusterfs(c):
+    recipe, brick = Recipe(c, "Leaving GlusterFS from a brick"), c.dir + "/brick"
+    make_old_files(brick)
+    run("sh", "-ec", "mkdir .glusterfs .glusterfs-anonymous-inode-1; ln one .glusterfs/id;"
+        "setfattr -n trusted.gfid -v id one", cwd=brick)
+    output = recipe.shell("gluster() { :; }\n" + recipe.blocks[1].replace("/data/brick", brick)).output
+    check(not output, "the comparison has printed %s" % output)
+    check_moved_files(c.mnt(1, "data"), ["link", "obsolete", "one", "sparse"])

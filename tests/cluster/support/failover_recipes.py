@@ -16,7 +16,7 @@ def code_blocks(heading, page="FAILOVER.md"):
     with open(os.path.join(REPOSITORY, "docs", page)) as f:
         parts = f.read().split("\n## %s\n" % heading)
     check(len(parts) == 2, '%s has no section "%s"' % (page, heading))
-    blocks = re.findall(r"^```\w*\n(.*?)^```", parts[1].split("\n## ")[0], re.M | re.S)
+    blocks = re.findall(r"^ *```\w*\n(.*?)^ *```", parts[1].split("\n## ")[0], re.M | re.S)
     return [re.sub(r"/usr/lib/postgresql/\d+/bin", lambda _: postgresql_programs(), block) for block in blocks]
 
 
