@@ -19,6 +19,7 @@
 #include "cli/common/changed.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
+#include "cli/path/given_path.h"
 #include "mount-helper/mount_fault.h"
 #include "volumes/ownership.h"
 
@@ -26,10 +27,11 @@ enum { POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
 
 static const char usage[] =
     "usage: paxfs quota set DIR [--bytes SIZE|none] [--inodes COUNT|none] [--json]\n"
-    "       paxfs quota list [DIR] [--state DIR|MNT] [--json]\n"
+    "       paxfs quota list [DIR] [--json]\n"
     "       paxfs quota remove DIR [--json]\n"
     "       paxfs quota take|share DIR [--force] [--json]\n"
     "       paxfs quota release DIR [--json]\n"
+    "All forms accept --state DIR|MNT.\n"
     "A quota limits everything below DIR, on all hosts. Quotas can be nested.\n"
     "set: creates the quota, or changes the given limits. It returns once the existing files are\n"
     "counted. A quota without limits only counts: getfattr -n paxfs.usage DIR\n"
@@ -370,6 +372,7 @@ static bool accepts(const struct verb *v, const struct target *t)
 int command_quota(int argc, char **argv)
 {
     struct target t = {0};
+    char full[PATH_MAX];
     bool as_json = false;
     const struct argument options[] = {
         {"bytes", .text = &t.bytes}, {"inodes", .text = &t.inodes},   {"state", .text = &t.state},
@@ -380,6 +383,7 @@ int command_quota(int argc, char **argv)
     t.dir = optind < argc ? argv[optind++] : NULL;
     t.print = as_json ? print_json : print_table;
     usage_end(argc, argv, EXIT_FAILED);
+    t.dir = given_path(t.dir, t.state, full);
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++)
         if (strcmp(verb, verbs[i].name) == 0 && accepts(&verbs[i], &t))
             return verbs[i].run(&t);

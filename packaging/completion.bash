@@ -13,7 +13,7 @@ _paxfs_snapshot() {
     local word=$1 words=
     case $word:$COMP_CWORD:${COMP_WORDS[2]} in
     -*:delete) words='--state --json --dry-run' ;;
-    -*:restore) words='--to --in-place --dry-run --no-undo --ignore-locks --json' ;;
+    -*:restore) words='--to --in-place --previous --dry-run --no-undo --ignore-locks --state --json' ;;
     -*) words='--state --json' ;;
     *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
@@ -106,7 +106,7 @@ _paxfs() {
         *:status) words='--state --json --watch --wait --can-stop' ;;
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
-        *:watch) words='--since --json' ;;
+        *:watch) words='--since --state --json' ;;
         *:fence) words='--list --state --json' ;;
         *:unfence | *:ahead | *:notify | *:verify | *:ps | *:doctor) words='--state --json' ;;
         *:quota) words='--bytes --inodes --force --state --json' ;;

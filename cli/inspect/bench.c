@@ -14,6 +14,7 @@
 #include "base/text/quantity.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
+#include "cli/path/given_path.h"
 #include "cli/common/print.h"
 #include "base/text/complain.h"
 #include "base/linux/mountinfo.h"
@@ -194,7 +195,7 @@ static int read_seconds(char *text, void *seconds)
 int command_bench(int argc, char **argv)
 {
     struct arguments a = {.seconds = SECONDS_DEFAULT};
-    char resolved[PATH_MAX];
+    char resolved[PATH_MAX], full[PATH_MAX];
     struct mountinfo mount = {.type = "?"};
     const struct argument options[] = {
         {"seconds", .read = read_seconds, .into = &a.seconds},
@@ -206,7 +207,7 @@ int command_bench(int argc, char **argv)
         complain("bench: expected one directory: paxfs bench DIR [--seconds S] [--json]");
         return EXIT_FAILED;
     }
-    a.dir = argv[optind];
+    a.dir = given_path_anywhere(argv[optind], nullptr, full);
     if (locate_await_quorum(a.dir) < 0 || check_room(a.dir) < 0)
         return EXIT_FAILED;
     if (mountinfo_resolve(a.dir, resolved) == 0)

@@ -13,6 +13,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "cli/inspect/lock_owners.h"
+#include "cli/path/given_path.h"
 #include "rpc/render/render.h"
 
 static const char usage[] =
@@ -72,7 +73,7 @@ int command_locks(int argc, char **argv)
 {
     const char *state = NULL, *file = NULL;
     bool json = false;
-    char state_dir[PATH_MAX];
+    char state_dir[PATH_MAX], full[PATH_MAX];
     uint64_t ino;
     const struct argument options[] = {
         {"state", .text = &state},
@@ -82,6 +83,7 @@ int command_locks(int argc, char **argv)
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     usage_end(argc, argv, EXIT_FAILED);
+    file = given_path(file, state, full);
     int is_path = locate_named("locks", file, state, true, state_dir, &ino);
     if (is_path < 0 || (file && !is_path && is_ambiguous(file, ino)))
         return EXIT_FAILED;

@@ -14,6 +14,7 @@
 #include "base/text/complain.h"
 #include "cli/common/locate.h"
 #include "cli/inspect/render_trace.h"
+#include "cli/path/given_path.h"
 #include "mount-helper/daemon.h"
 
 static const char usage[] =
@@ -49,7 +50,7 @@ int command_trace(int argc, char **argv)
 {
     const char *state = NULL;
     bool json = false, last = false;
-    char state_dir[PATH_MAX];
+    char state_dir[PATH_MAX], full[PATH_MAX];
     uint64_t number;
     struct buffer params = {0};
     const struct argument options[] = {
@@ -64,6 +65,7 @@ int command_trace(int argc, char **argv)
         complain("trace: give one slot or file, or --last; see paxfs trace --help");
         return EXIT_FAILED;
     }
+    what = given_path(what, state, full);
     int is_file = locate_named("trace", what, state, false, state_dir, &number);
     if (is_file < 0)
         return EXIT_FAILED;

@@ -18,12 +18,13 @@
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
+#include "cli/path/given_path.h"
 #include "mount-helper/mount_fault.h"
 
 enum { ASK_MS = 30000, RETRY_MS = 200, READ_SIZE = 64 * 1024, POSITION_SIZE = 64 };
 
 static const char usage[] =
-    "usage: paxfs watch DIR [--since POSITION] [--json]\n"
+    "usage: paxfs watch DIR [--since POSITION] [--state DIR|MNT] [--json]\n"
     "Print each change below DIR, made on any host, as a line with tab-separated fields: "
     "position,\n"
     "host, kind and path. To resume on any host, pass the last position that you have processed "
@@ -31,7 +32,7 @@ static const char usage[] =
     "--since. A line of the kind 'reset' means that changes were missed: scan DIR again.\n";
 
 struct watch {
-    const char *given;
+    const char *given, *state;
     bool json;
     char state_dir[PATH_MAX];
     char directory[2 * PATH_MAX]; /* from the root of the filesystem */
@@ -56,6 +57,12 @@ static bool choose(struct watch *w, const char *path)
     struct mountinfo mount;
     if (!locate_mount(path, &mount)) {
         complain("watch: %s is not on a paxfs mount; name a directory inside the mount", w->given);
+        return false;
+    }
+    if (w->state && locate_state_dir(w->state, w->state_dir) < 0)
+        return false;
+    if (w->state && strcmp(w->state_dir, mount.source) != 0) {
+        complain("watch: %s is not on the mount of %s; omit --state", w->given, w->state);
         return false;
     }
     memcpy(w->state_dir, mount.source, sizeof mount.source);
@@ -230,12 +237,15 @@ static int follow(struct watch *w)
 int command_watch(int argc, char **argv)
 {
     struct watch w = {.pipe = -1};
-    const struct argument options[] = {
-        {"since", .text = &w.since}, {"json", .flag = &w.json}, {"help", 'h', .print = usage}};
+    char full[PATH_MAX];
+    const struct argument options[] = {{"since", .text = &w.since},
+                                       {"state", .text = &w.state},
+                                       {"json", .flag = &w.json},
+                                       {"help", 'h', .print = usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (optind == argc)
         usage_refuse(usage, EXIT_FAILED);
-    w.given = argv[optind++];
+    w.given = given_path(argv[optind++], w.state, full);
     usage_end(argc, argv, EXIT_FAILED);
     if (!subscribe_first(&w))
         return EXIT_FAILED;

@@ -9,6 +9,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
+#include "cli/path/given_path.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
@@ -58,12 +59,15 @@ int snapshot_list(int argc, char **argv)
                                        {"json", .flag = &as_json},
                                        {"help", 'h', .print = snapshot_usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
-    if (argc - optind > (state ? 0 : 1)) {
+    char full[PATH_MAX];
+    const char *path = given_path(argv[optind], state, full);
+    if (argc - optind > 1 || (state && path && path != full)) {
         complain("snapshot list: %s",
-                 state ? "PATH selects the filesystem itself; omit either PATH or --state"
-                       : "too many arguments; give at most one PATH");
+                 argc - optind > 1
+                     ? "too many arguments; give at most one PATH"
+                     : "a PATH on this host selects the filesystem; omit either PATH or --state");
         usage_refuse(snapshot_usage, EXIT_FAILED);
     }
-    int rc = optind < argc ? versions_list(argv[optind], as_json) : list_snapshots(state, as_json);
+    int rc = path ? versions_list(path, as_json) : list_snapshots(state, as_json);
     return rc < 0 || print_finish("snapshot list") < 0 ? EXIT_FAILED : EXIT_FINE;
 }

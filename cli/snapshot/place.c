@@ -14,6 +14,7 @@
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/locate.h"
+#include "cli/path/given_path.h"
 #include "fs/attr.h"
 #include "fs/tree_snapshot.h"
 #include "mount-helper/mount_fault.h"
@@ -200,6 +201,18 @@ static int find(const char *path, struct place *p, bool knows_binds)
 int place_find(const char *path, struct place *p)
 {
     return find(path, p, true);
+}
+
+int place_find_given(const char *path, const char *state, struct place *p)
+{
+    char full[PATH_MAX], state_dir[PATH_MAX];
+    uint64_t ino;
+    if (place_find(given_path(path, state, full), p) < 0)
+        return -1;
+    if (!state || !p->mount_size)
+        return 0;
+    const char *point = FORMATTED("%.*s", (int)p->mount_size, p->path);
+    return locate_named("snapshot", point, state, false, state_dir, &ino) < 0 ? -1 : 0;
 }
 
 int place_find_new(const char *path, struct place *p)

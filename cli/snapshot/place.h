@@ -24,6 +24,9 @@ struct place {
 };
 
 int place_find(const char *path, struct place *p);
+/* For an argument, which may lack the mount point (cli/path/given_path.h). @state is the value of
+ * --state, or null. */
+int place_find_given(const char *path, const char *state, struct place *p);
 /* For a new file, which can be on any filesystem. A bind mount is treated as another filesystem. */
 int place_find_new(const char *path, struct place *p);
 /* Whether another mount shows other files at @path, which is in the mount of @p. Prints nothing. */

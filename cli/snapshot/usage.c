@@ -9,13 +9,16 @@
 
 const char snapshot_usage[] =
     "usage: paxfs snapshot create NAME                 create a snapshot of the whole filesystem\n"
-    "       paxfs snapshot list [PATH]                 list the snapshots, or the versions of PATH\n"
+    "       paxfs snapshot list [PATH]                 list the snapshots, or the versions of "
+    "PATH\n"
     "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
     "       paxfs snapshot restore NAME PATH [--to NEW] [--ignore-locks]\n"
     "                                                  copy PATH back; keep what it replaces\n"
     "       paxfs snapshot restore NAME PATH --in-place [--dry-run] [--no-undo] [--ignore-locks]\n"
     "                                                  create an undo snapshot, then change only\n"
     "                                                  what differs; mounts and quotas stay\n"
+    "       paxfs snapshot restore --previous KEPT PATH [--ignore-locks]\n"
+    "                                                  put back the version that a restore kept\n"
     "       paxfs snapshot abandon PATH                accept an incomplete restore as it is\n"
     "       paxfs snapshot diff NAME [LATER]           list the changes until LATER, or until now\n"
     "       paxfs snapshot schedule [RULE=COUNT...]    show or change the schedule\n"
@@ -24,7 +27,8 @@ const char snapshot_usage[] =
     "                                                  show or change who may browse snapshots\n"
     "All forms work on any host except an arbiter. A light member refuses diff and\n"
     "restore --in-place.\n"
-    "All but abandon accept --json, and all forms without PATH accept --state DIR|MNT.\n"
+    "All but abandon accept --json. All accept --state DIR|MNT, except list with a PATH that\n"
+    "includes the mount point.\n"
     "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
     "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
     "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";

@@ -14,13 +14,15 @@
 
 int snapshot_abandon(int argc, char **argv)
 {
-    const struct argument options[] = {{"help", 'h', .print = snapshot_usage}};
+    const char *state = nullptr;
+    const struct argument options[] = {{"state", .text = &state},
+                                       {"help", 'h', .print = snapshot_usage}};
     char state_dir[PATH_MAX];
     struct place place;
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (argc - optind != 1)
         usage_refuse(snapshot_usage, EXIT_FAILED);
-    if (place_find(argv[optind], &place) < 0)
+    if (place_find_given(argv[optind], state, &place) < 0)
         return EXIT_FAILED;
     if (!place.mount_size) {
         complain("%s is not below a paxfs mount point; give the path that %s shows", place.path,

@@ -1,12 +1,14 @@
 #include "cli/snapshot/restore/left_behind.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/libc.h"
 #include "base/linux/mountinfo.h"
 #include "base/linux/namespaces.h"
 #include "base/text/complain.h"
@@ -17,6 +19,7 @@ struct search {
     const struct place *target;
     const char *previous;
     dev_t device;
+    ino_t ino;
     unsigned found;
 };
 
@@ -65,18 +68,51 @@ static void find_working_directory(struct search *s, pid_t pid)
         warn(s, "working directory", "", pid);
 }
 
+/* The mode of the link shows that of the descriptor. In another mount, a file has another path.
+ * Attributes come from the cache, because another filesystem may hang. */
+static bool writes_to_previous(const struct search *s, int descriptors, const char *name)
+{
+    char path[PATH_MAX] = "";
+    struct stat link;
+    struct statx file;
+    if (fstatat(descriptors, name, &link, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISLNK(link.st_mode) ||
+        !(link.st_mode & S_IWUSR) ||
+        statx(descriptors, name, AT_STATX_DONT_SYNC, STATX_INO, &file) < 0 ||
+        makedev(file.stx_dev_major, file.stx_dev_minor) != s->device)
+        return false;
+    return file.stx_ino == s->ino || (readlinkat(descriptors, name, path, sizeof path - 1) > 0 &&
+                                      mountinfo_is_below(path, s->previous));
+}
+
+static void find_writer(struct search *s, pid_t pid)
+{
+    char path[ENTRY_SIZE];
+    snprintf(path, sizeof path, "/proc/%d/fd", (int)pid);
+    DIR *descriptors = opendir(path);
+    if (!descriptors)
+        return;
+    const struct dirent *entry = readdir(descriptors);
+    while (entry && !writes_to_previous(s, dirfd(descriptors), entry->d_name))
+        entry = readdir(descriptors);
+    if (entry)
+        warn(s, "writable descriptor ", entry->d_name, pid);
+    closedir(descriptors);
+}
+
 void left_behind_warn(const struct place *target, const char *previous)
 {
     struct stat st;
     DIR *processes = lstat(previous, &st) < 0 ? NULL : opendir("/proc");
     if (!processes)
         return;
-    struct search s = {target, previous, .device = st.st_dev};
+    struct search s = {target, previous, .device = st.st_dev, .ino = st.st_ino};
     find_mounts(&s);
     for (const struct dirent *entry; (entry = readdir(processes));) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        if (pid > 0 && pid != getpid())
-            find_working_directory(&s, pid);
+        if (pid <= 0 || pid == getpid())
+            continue;
+        find_working_directory(&s, pid);
+        find_writer(&s, pid);
     }
     closedir(processes);
     if (s.found > WARNINGS_MAX)

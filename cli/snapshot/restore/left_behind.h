@@ -1,5 +1,5 @@
-/* cli/snapshot/restore/left_behind.h: finds the mounts and working directories on this host
- * that stay on the previous version after a restore has exchanged it. */
+/* cli/snapshot/restore/left_behind.h: finds the mounts, working directories and writers on this
+ * host that stay on the previous version after a restore has exchanged it. */
 #ifndef CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
 #define CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
 

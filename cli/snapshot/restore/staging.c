@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/libc.h"
 #include "base/text/complain.h"
 #include "cli/common/progress.h"
 #include "fs/mirror/mirror.h"
@@ -101,12 +102,28 @@ static int copy_shared(const struct staging *s, int from, const char *name, bool
     _exit(1);
 }
 
+/* Unlike place_name(), this also works outside a paxfs mount. */
+static char *directory_name(struct staging *s)
+{
+    return strrchr(s->dir.path, '/') + 1;
+}
+
+static bool has_room_for(struct staging *s, const char *name)
+{
+    return (size_t)(directory_name(s) - s->dir.path) + strlen(name) < sizeof s->dir.path;
+}
+
+static void set_directory_name(struct staging *s, const char *name)
+{
+    memcpy(directory_name(s), name, strlen(name) + 1);
+}
+
 /* Whoever can write to the parent can replace the directory before it is opened. Any private
  * directory will do, because only the entry with the random name is created and removed. */
 static int open_private(struct staging *s)
 {
     struct stat st;
-    s->fd = openat(s->parent, s->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    s->fd = openat(s->home, directory_name(s), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (s->fd < 0)
         return -errno;
     if (fstat(s->fd, &st) == 0 && st.st_uid == geteuid() && !(st.st_mode & (S_IRWXG | S_IRWXO)))
@@ -115,25 +132,80 @@ static int open_private(struct staging *s)
     return -EPERM;
 }
 
-int staging_create(struct staging *s, int parent)
+static int make_private(struct staging *s)
+{
+    uint64_t number = 0;
+    if (getrandom(&number, sizeof number, 0) < 0)
+        return -errno;
+    snprintf(s->name, sizeof s->name, ".paxfs-restore-%016" PRIx64, number);
+    if (!has_room_for(s, s->name))
+        return -ENAMETOOLONG;
+    set_directory_name(s, s->name);
+    int rc = mkdirat(s->home, s->name, 0700) < 0 ? -errno : open_private(s);
+    if (rc < 0)
+        (void)unlinkat(s->home, s->name, AT_REMOVEDIR);
+    return rc;
+}
+
+int staging_create(struct staging *s, const struct place *sibling)
 {
     const sigset_t signals = awaited_signals();
-    uint64_t number = 0;
     (void)signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &signals, NULL);
-    int rc = getrandom(&number, sizeof number, 0) < 0 ? -errno : 0;
-    s->parent = parent;
-    snprintf(s->name, sizeof s->name, ".paxfs-restore-%016" PRIx64, number);
-    if (rc == 0)
-        rc = mkdirat(parent, s->name, 0700) < 0 ? -errno : open_private(s);
+    s->dir = *sibling;
+    s->is_kept = false;
+    s->home = place_open_parent(sibling, nullptr);
+    if (s->home < 0)
+        return -EIO;
+    int rc = make_private(s);
     if (rc < 0) {
-        (void)unlinkat(parent, s->name, AT_REMOVEDIR);
-        complain("cannot create a private directory beside the target: %s", strerror(-rc));
+        complain("cannot create the private directory %s: %s", s->dir.path, strerror(-rc));
+        close(s->home);
         return rc;
     }
-    /* The copy must inherit neither a default ACL nor the setgid bit. */
+    /* The copy must inherit neither a default ACL nor the setgid bit. The mode disables an
+     * inherited ACL only until someone changes the group's bits. */
     (void)fremovexattr(s->fd, ACL_DEFAULT_NAME);
+    (void)fremovexattr(s->fd, ACL_ACCESS_NAME);
     (void)fchmod(s->fd, 0700);
+    return 0;
+}
+
+int staging_open(struct staging *s, const struct place *dir, const char *name)
+{
+    s->dir = *dir;
+    s->is_kept = true;
+    snprintf(s->name, sizeof s->name, "%s", name);
+    s->home = place_open_parent(dir, nullptr);
+    if (s->home < 0)
+        return -EIO;
+    int rc = open_private(s);
+    if (rc == -EPERM || rc == -EACCES)
+        complain("%s is not your directory with mode 0700, so another user could change it; run "
+                 "the command as the user who made the restore",
+                 dir->path);
+    else if (rc < 0)
+        complain("cannot open directory %s: %s; check the path", dir->path, strerror(-rc));
+    if (rc < 0)
+        close(s->home);
+    return rc;
+}
+
+int staging_rename_directory(struct staging *s, const char *name)
+{
+    if (!has_room_for(s, name))
+        return -ENAMETOOLONG;
+    if (renameat2(s->home, directory_name(s), s->home, name, RENAME_NOREPLACE) < 0)
+        return -errno;
+    set_directory_name(s, name);
+    return 0;
+}
+
+int staging_rename_entry(struct staging *s, const char *name)
+{
+    if (renameat2(s->fd, s->name, s->fd, name, RENAME_NOREPLACE) < 0)
+        return -errno;
+    snprintf(s->name, sizeof s->name, "%s", name);
     return 0;
 }
 
@@ -147,7 +219,7 @@ int staging_sync(const struct staging *s)
  * ignores a failure to copy extended attributes. */
 int staging_copy(struct staging *s, int from, const char *name, bool has_lost)
 {
-    char to[80];
+    char to[sizeof s->name + 32];
     snprintf(to, sizeof to, "/proc/self/fd/%d/%s", s->fd, s->name);
     const char *const cp[] = {
         "cp", "--archive", "--preserve=xattr", "--no-target-directory", "--", name, to, NULL};
@@ -167,18 +239,25 @@ int staging_copy(struct staging *s, int from, const char *name, bool has_lost)
     return rc;
 }
 
-void staging_remove(struct staging *s)
+static void remove_directory(struct staging *s)
 {
-    const char *const chmod[] = {"chmod", "-fR", "u+rwX", s->name, NULL};
-    const char *const rm[] = {"rm", "-rf", "--one-file-system", s->name, NULL};
+    const char *const chmod[] = {"chmod", "-fR", "--", "u+rwX", s->name, NULL};
+    const char *const rm[] = {"rm", "-rf", "--one-file-system", "--", s->name, NULL};
     struct stat st;
     if (fstatat(s->fd, s->name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
         if (S_ISDIR(st.st_mode) && geteuid() != 0)
             (void)run(chmod, s->fd, s->fd, false);
         (void)run(rm, s->fd, s->fd, false);
     }
-    if (unlinkat(s->parent, s->name, AT_REMOVEDIR) < 0)
-        complain("cannot remove the temporary directory %s beside the target: %s; delete it later",
-                 s->name, strerror(errno));
+    if (unlinkat(s->home, directory_name(s), AT_REMOVEDIR) < 0)
+        complain("cannot remove the temporary directory %s: %s; delete it later", s->dir.path,
+                 strerror(errno));
+}
+
+void staging_close(struct staging *s)
+{
+    if (!s->is_kept)
+        remove_directory(s);
     close(s->fd);
+    close(s->home);
 }

@@ -2,6 +2,7 @@
 import itertools
 import json
 import os
+import re
 import shutil
 import signal
 
@@ -53,7 +54,7 @@ def restore_keeps_what_it_replaces(c):
             write(top + "/" + name + changed, version)
             previous = json.loads(restore("kept", top + "/" + name, "--json").output)["previous_path"]
             check((read(top + "/" + name + changed), read(previous + changed)) == (b"old", version), name)
-    check(len(os.listdir(top)) == 10, str(os.listdir(top)))
+    check_entries(top, "file", "dir", "link", long_name)
     check("previous version" in restore("kept", top + "/link").output and os.readlink(top + "/link") == "dir",
           "a symbolic link")
     restore("kept", top + "/dir/a", "--to", top + "/elsewhere")
@@ -161,8 +162,8 @@ def a_failed_restore_leaves_the_target_and_no_temporary_files(c):
 @test(shared=True)
 def every_name_is_true_if_a_restore_ends_at_any_of_its_renames(c):
     """strace makes one rename fail, or kills the command in its place."""
-    allowed = {"www": (b"previous", b"restored"), "www.other-version": (b"previous", b"restored"),
-               "www.before-restore": (b"previous",), ".paxfs-restore": (b"restored",)}
+    allowed = {"www": (b"previous", b"restored"), ".paxfs-other-version": (b"previous", b"restored"),
+               ".paxfs-previous": (b"previous",), ".paxfs-restore": (b"restored",)}
     top = c.mnt(1, "ended")
     os.makedirs(top + "/www")
     write(top + "/www/f", b"restored")
@@ -171,6 +172,7 @@ def every_name_is_true_if_a_restore_ends_at_any_of_its_renames(c):
         for step in itertools.count(1):
             shutil.rmtree(top)
             os.makedirs(top + "/www")
+            run(PAXFS, "quota", "set", top) # all versions stay below it
             write(top + "/www/f", b"previous")
             trace = c.node(1) + "/renames"
             result = run("strace", "-o", trace, "-etrace=renameat2", "-einject=renameat2:%s:when=%d" % (fault, step),
@@ -180,10 +182,10 @@ def every_name_is_true_if_a_restore_ends_at_any_of_its_renames(c):
             where = "%s at rename %d left %s: %s" % (fault, step, found, result)
             check("www" in found and b"previous" in found.values(), where)
             for name, contents in found.items():
-                check(contents in allowed[name.rsplit("-", 1)[0]], where)
+                check(contents in allowed[re.match(r"www|[-.a-z]+(?=-)", name)[0]], where)
                 check("KILL" in fault or name in result.output, where)
             check("KILL" in fault or (result.code == 0) == (found["www"] == b"restored"), where)
             if read(trace).count(b"renameat2(") < step:
                 break
-        check(step > 3 and result.code == 0 and "www.before-restore-" in result.output, where)
+        check(step > 5 and result.code == 0 and "/.paxfs-previous-" in result.output, where)
     snapshot(c, 1, "delete", "ended")
