@@ -118,14 +118,15 @@ static bool is_being_purged(const struct volume_bin *bin)
            llabs((long long)(clock_wall_ns() / NS_PER_S) - st.st_mtime) < PURGE_S;
 }
 
-/* Unlike statvfs(), fallocate() waits for the space of files that any host has just deleted. In
- * paxfs it only checks, and allocates nothing. Returns 0 or an errno. */
-static int await_space(const struct volume_bin *bin, uint64_t bytes)
+/* Unlike statvfs(), fallocate() waits for the space of files that any host has just deleted. It
+ * asks for more than any filesystem has, so that it takes nothing. Returns 0 or an errno. */
+static int await_space(const struct volume_bin *bin)
 {
+    constexpr off_t bytes = INT64_C(1) << 62;
     int fd = directory_open_to_write(bin->entry.dir, SETTINGS);
-    int error = fd < 0 || fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)bytes) ? errno : 0;
+    int error = fd < 0 || fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes) ? errno : 0;
     directory_close(fd);
-    return error;
+    return error == ENOSPC || error == EDQUOT ? 0 : error;
 }
 
 static int pause_briefly(struct volume_job *j)
@@ -148,11 +149,11 @@ static int purge_for_space(struct volume_job *j, struct volume_bin *bin, void *s
         return 0;
     if (s->is_held)
         return pause_briefly(j);
-    errno = await_space(bin, s->wanted + CHUNK_SIZE); /* the file has up to one chunk */
-    if (errno == 0 || directory_is_gone())
-        return pause_briefly(j);
-    if (errno != ENOSPC && errno != EDQUOT)
+    errno = await_space(bin);
+    if (errno && !directory_is_gone())
         return job_fail_errno(j, "check the free space");
+    if (errno || !is_full(j, &(struct shortage){}))
+        return pause_briefly(j);
     if (gain_needed(j, &excess, &is_held) < 0)
         return -1;
     if (is_held || excess != s->excess || is_being_purged(bin))
