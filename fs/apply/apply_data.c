@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_preallocation.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_space.h"
 #include "fs/store/cache/cache_writes.h"
@@ -51,6 +52,8 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
         return 0;
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
+    if (rc == 0)
+        rc = apply_subtract_preallocated(a, inode, (struct extent){offset, offset + size}, &growth);
     if (rc == 0 && may_use_reserve(a))
         return apply_check_mapped_space(a, growth);
     return rc ? rc : apply_check_space(a, growth);
@@ -69,6 +72,17 @@ static uint64_t size_to_write(const struct apply *a, const struct inode *inode, 
         return size;
     uint64_t left = offset < inode->attr.size ? inode->attr.size - offset : 0;
     return size < left ? size : left;
+}
+
+static int store_bytes(struct apply *a, struct inode *inode, uint64_t offset, uint64_t size)
+{
+    const struct masked_data data = {.data = a->c->data, .mask = a->c->mask};
+    const struct extent e = {offset, offset + size};
+    struct data_change change;
+    int rc = preallocation_before_change(a->s, inode, e, &change);
+    if (rc == 0)
+        rc = chunk_write_masked(a->s, inode->data, offset, data, size, &inode->attr.blocks);
+    return rc ? rc : preallocation_after_change(a->s, inode, &change);
 }
 
 int apply_write(struct apply *a)
@@ -93,8 +107,7 @@ int apply_write(struct apply *a)
     if (rc)
         return rc;
     if (size > 0) {
-        const struct masked_data data = {.data = a->c->data, .mask = a->c->mask};
-        rc = chunk_write_masked(a->s, inode.data, offset, data, size, &inode.attr.blocks);
+        rc = store_bytes(a, &inode, offset, size);
         if (rc == 0)
             rc = apply_drop_privileges(a, &inode, a->c->flags & FS_WRITE_KILL_PRIV);
         if (rc)
@@ -116,7 +129,14 @@ int apply_write(struct apply *a)
 /* A chunk has 8 blocks at least. */
 static bool fits_slot(const struct apply *a, const struct inode *inode)
 {
-    return inode->attr.blocks / 8 < a->s->deletions_left;
+    return inode_data_blocks(inode) / 8 < a->s->deletions_left;
+}
+
+/* Snapshots or copies may hold the space of a chunk that is replaced. */
+static bool may_be_shared(const struct apply *a)
+{
+    const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    return totals->newest != 0 || totals->saved_chunks != 0;
 }
 
 /* There is room for @growth, and to cut the chunks at the ends of a hole. */
@@ -124,29 +144,42 @@ static int check_hole_room(struct apply *a, const struct inode *inode, uint64_t 
                            uint64_t end, uint64_t growth)
 {
     uint64_t cut = 0;
-    const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
-    bool may_be_shared = totals->newest != 0 || totals->saved_chunks != 0;
-    int rc = may_be_shared ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
+    int rc = may_be_shared(a) ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
     return rc ? rc : apply_check_space(a, growth + cut);
 }
 
-/* The bytes from @offset to @end become zeroes; the caller puts @inode. ENOSPC: so much that is
- * stale hides in the file already that first some of it must be reaped. */
-static int punch(struct apply *a, struct inode *inode, uint64_t offset, uint64_t end)
+/* The chunks between the first and the last one of a hole that is not empty. */
+static struct chunk_range inner_chunks(uint64_t offset, uint64_t end)
+{
+    uint64_t last = (end - 1) / CHUNK_SIZE;
+    return (struct chunk_range){offset / CHUNK_SIZE + 1, last ? last - 1 : 0};
+}
+
+/* ENOSPC: so much that is stale hides in the file already that first some of it must be reaped. */
+static int check_punch(struct apply *a, const struct inode *inode, uint64_t offset, uint64_t end)
 {
     if (offset >= end)
         return 0;
     /* What becomes stale is older than its slot: the same one must not have written it. */
     if (a->shares_slot && !fits_slot(a, inode))
         return EAGAIN;
-    uint64_t last = (end - 1) / CHUNK_SIZE;
-    struct chunk_range whole = {offset / CHUNK_SIZE + 1, last ? last - 1 : 0}, left;
-    int rc = stale_check_room(a->s, inode->data, whole);
-    if (rc)
-        return rc == -ENOSPC ? ENOSPC : rc;
-    rc = chunk_punch(a->s, inode->data, offset, end, &left, &inode->attr.blocks);
-    bool is_done = left.first > left.last;
-    return rc || is_done ? rc : stale_add(a->s, inode, whole, left);
+    int rc = stale_check_room(a->s, inode->data, inner_chunks(offset, end));
+    return rc == -ENOSPC ? ENOSPC : rc;
+}
+
+/* After check_punch(): the bytes from @offset to @end become zeroes; the caller puts @inode. */
+static int punch(struct apply *a, struct inode *inode, uint64_t offset, uint64_t end)
+{
+    if (offset >= end)
+        return 0;
+    struct data_change change;
+    struct chunk_range left;
+    int rc = preallocation_before_change(a->s, inode, (struct extent){offset, end}, &change);
+    if (rc == 0)
+        rc = chunk_punch(a->s, inode->data, offset, end, &left, &inode->attr.blocks);
+    if (rc == 0 && left.first <= left.last)
+        rc = stale_add(a->s, inode, inner_chunks(offset, end), left);
+    return rc ? rc : preallocation_after_change(a->s, inode, &change);
 }
 
 /* The key for the chunks of an emptied file. A write-behind change empties files of any size this
@@ -167,10 +200,15 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t gro
         return EFBIG;
     uint64_t old = inode->attr.size;
     rc = check_hole_room(a, inode, size, size < old ? FILE_SIZE_MAX : size, growth);
+    /* Ahead, nobody knows how many blocks FS_REAP has left by then. */
+    bool sheds_data = size == 0 && (a->term ? old > 0 : orphan_is_large(inode));
+    if (rc == 0 && !sheds_data && size < old)
+        rc = check_punch(a, inode, size, FILE_SIZE_MAX);
+    if (rc == 0 && size <= old) /* as on ext4, the same size releases what lies beyond it */
+        rc = apply_release_preallocation(a, inode, (struct extent){size, FILE_SIZE_MAX});
     if (rc)
         return rc;
-    /* Ahead, nobody knows how many blocks FS_REAP has left by then. */
-    if (size == 0 && (a->term ? old > 0 : orphan_is_large(inode)))
+    if (sheds_data)
         rc = orphan_shed_data(a->s, inode, new_data_id(a));
     else if (size < old) /* to the last byte a file can have: so stale records take in older ones */
         rc = punch(a, inode, size, FILE_SIZE_MAX);
@@ -188,6 +226,7 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t gro
 struct source {
     const struct store *store; /* the store itself, or a view of one of its snapshots */
     struct inode inode;
+    bool is_preallocated; /* one of the two ranges is, and sharing would break that promise */
 };
 
 /* Both files, and what is to be copied, in the order in which Linux checks. */
@@ -215,7 +254,7 @@ static bool makes_clones(const struct apply *a, const struct source *from)
     const struct fs_command *c = a->c;
     bool is_same_file = from->store == a->s && c->from_ino == c->ino;
     return !old_rule_applies(a->s->membership.level, OLD_UNSHARED_SPACE) &&
-           c->from_offset % CHUNK_SIZE == c->offset % CHUNK_SIZE &&
+           !from->is_preallocated && c->from_offset % CHUNK_SIZE == c->offset % CHUNK_SIZE &&
            (!is_same_file || c->offset % CHUNK_SIZE == 0);
 }
 
@@ -282,18 +321,32 @@ static int copy_piece(struct apply *a, const struct source *from, uint64_t offse
 
 static int copy_pieces(struct apply *a, const struct source *from, struct inode *to, uint64_t size)
 {
-    for (uint64_t done = 0; done < size;) {
+    struct data_change change;
+    const struct extent target = {a->c->offset, a->c->offset + size};
+    int rc = preallocation_before_change(a->s, to, target, &change);
+    for (uint64_t done = 0; rc == 0 && done < size;) {
         uint64_t offset = a->c->from_offset + done, left = CHUNK_SIZE - offset % CHUNK_SIZE;
         uint64_t piece = left < size - done ? left : size - done;
-        int rc = copy_piece(a, from, offset, to, a->c->offset + done, piece);
-        if (rc)
-            return rc;
+        rc = copy_piece(a, from, offset, to, a->c->offset + done, piece);
         done += piece;
     }
-    return 0;
+    return rc ? rc : preallocation_after_change(a->s, to, &change);
 }
 
-static int copy_range(struct apply *a, const struct source *from)
+/* A restore always shares its data, because its space was predicted that way. */
+static int find_preallocation(struct apply *a, struct source *from, const struct inode *to,
+                              uint64_t size)
+{
+    const struct fs_command *c = a->c;
+    const struct extent read = {c->from_offset, c->from_offset + size};
+    const struct extent written = {c->offset, c->offset + size};
+    if (c->gid == FS_GID_RESTORE)
+        return 0;
+    int rc = apply_note_preallocated(a, &from->inode, read, &from->is_preallocated);
+    return rc ? rc : apply_note_preallocated(a, to, written, &from->is_preallocated);
+}
+
+static int copy_range(struct apply *a, struct source *from)
 {
     struct inode to;
     int rc = check_copy(a, from, &to);
@@ -305,7 +358,9 @@ static int copy_range(struct apply *a, const struct source *from)
     size = size < COPY_SIZE_MAX ? size : COPY_SIZE_MAX;
     a->outcome->attr = to.attr;
     a->outcome->offset = size;
-    rc = check_copy_room(a, from, &to, size);
+    rc = find_preallocation(a, from, &to, size);
+    if (rc == 0)
+        rc = check_copy_room(a, from, &to, size);
     const struct quota_source source = {from->store, from->inode.data, offset,
                                         makes_clones(a, from)};
     if (rc == 0)
@@ -366,20 +421,60 @@ static int check_fallocate(const struct fs_command *c)
     return fits(c->offset, c->size) ? 0 : EFBIG;
 }
 
-/* Is there room to write all of it? The file's own blocks count as room, wherever they lie. */
+/* Below LEVEL_PREALLOCATION, no space is set aside. What could not be written now is refused all
+ * the same. The file's own blocks count as room, wherever they lie. */
 static int check_allocation(struct apply *a, const struct inode *inode)
 {
     uint64_t has = inode->attr.blocks * 512, wants = a->c->size;
-    bool is_hole = a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
-    if (is_hole || wants <= has)
+    if (wants <= has)
         return 0;
     /* The write buffer does not know the free space, so the change must be synchronous. */
     int rc = a->s->over ? ERESTART : apply_check_free_space(a, wants - has);
     return rc ? rc : apply_quota_check_allocation(a, inode, wants - has);
 }
 
-/* Space is not set aside: what is allocated stays a hole until it is written. What could not be
- * written now is refused all the same. */
+/* A late change is from before the rise, and nothing would limit its preallocation. */
+static bool preallocates(const struct apply *a)
+{
+    return a->s->membership.level >= LEVEL_PREALLOCATION && !a->c->late.generation &&
+           !(a->c->mode & FALLOC_FL_PUNCH_HOLE);
+}
+
+/* Finds the space that snapshots and copies keep of those chunks of @e that remain preallocated. A
+ * punched hole has such a chunk only at its end. */
+static int find_kept(struct apply *a, const struct inode *inode, struct extent e, uint64_t *kept)
+{
+    if (!may_be_shared(a) || e.start >= inode->attr.size)
+        return 0;
+    if (preallocates(a))
+        return preallocation_add_kept(a->s, inode, e, kept);
+    size_t size, part = e.end % CHUNK_SIZE;
+    int rc = preallocation_in_chunk(a->s, a->s->txn, inode, e.end / CHUNK_SIZE, &size);
+    if (rc || size <= part)
+        return rc;
+    return preallocation_add_kept(a->s, inode, (struct extent){e.end - part, e.end}, kept);
+}
+
+/* FALLOC_FL_PUNCH_HOLE releases the space of @e, and FALLOC_FL_ZERO_RANGE preallocates it. */
+static int zero_range(struct apply *a, struct inode *inode, struct extent e)
+{
+    uint64_t kept = 0, stored_end = e.end < inode->attr.size ? e.end : inode->attr.size;
+    int rc = find_kept(a, inode, e, &kept);
+    if (rc == 0)
+        rc = check_hole_room(a, inode, e.start, stored_end, preallocates(a) ? 0 : kept);
+    if (rc == 0)
+        rc = check_punch(a, inode, e.start, stored_end);
+    if (rc == 0 && preallocates(a))
+        rc = apply_preallocate(a, inode, e, kept);
+    if (rc == 0 && (a->c->mode & FALLOC_FL_PUNCH_HOLE))
+        rc = apply_release_preallocation(a, inode, e);
+    if (rc == 0)
+        rc = punch(a, inode, e.start, stored_end);
+    if (rc == 0)
+        apply_emit_data(a, &inode->attr, e.start, e.end - e.start);
+    return rc;
+}
+
 int apply_fallocate(struct apply *a)
 {
     struct inode inode;
@@ -392,20 +487,15 @@ int apply_fallocate(struct apply *a)
         return EISDIR;
     if (!inode_is_file(&inode))
         return ENODEV;
-    rc = check_allocation(a, &inode);
-    if (rc)
-        return rc;
 
     uint64_t end = a->c->offset + a->c->size, old = inode.attr.size;
-    if (a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) {
-        uint64_t stored_end = end < old ? end : old;
-        rc = check_hole_room(a, &inode, a->c->offset, stored_end, 0);
-        if (rc == 0)
-            rc = punch(a, &inode, a->c->offset, stored_end);
-        if (rc)
-            return rc;
-        apply_emit_data(a, &inode.attr, a->c->offset, a->c->size);
-    }
+    const struct extent e = {a->c->offset, end};
+    if (a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE))
+        rc = zero_range(a, &inode, e);
+    else
+        rc = preallocates(a) ? apply_preallocate(a, &inode, e, 0) : check_allocation(a, &inode);
+    if (rc)
+        return rc;
     /* The kernel does so too, if it knows the mode: a chmod of another host may have been since. */
     rc = apply_drop_privileges(a, &inode, a->c->uid != 0);
     if (rc)

@@ -9,8 +9,10 @@
 #include "fs/apply/apply_quota.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "fs/store/chunk.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "migrate/old_rules.h"
 
 enum { BLOCK_SIZE = 4096 }; /* the unit in which a chunk adds to st_blocks */
@@ -76,21 +78,25 @@ static int predict_chunk(MDB_txn *txn, const struct need *n, uint64_t position, 
     return 0;
 }
 
-/* Replaces the bound in @n by the real growth. A stale chunk counts as absent. */
+/* Replaces the bound in @n by the real growth. A stale chunk counts as absent, and
+ * preallocated bytes count as stored. */
 static int measure(struct apply *a, struct need *n)
 {
     uint64_t before = 0, after = 0;
     for (uint64_t done = 0; done < n->size;) {
         uint64_t offset = n->offset + done, left = n->size - done;
-        size_t start = offset % CHUNK_SIZE, stored;
+        size_t start = offset % CHUNK_SIZE, stored, preallocated = 0;
         size_t count = left < CHUNK_SIZE - start ? left : CHUNK_SIZE - start;
         int rc = chunk_size(a->s, a->s->txn, n->inode->data, offset / CHUNK_SIZE, &stored);
-        before += rounded(stored);
+        if (rc == 0)
+            rc = preallocation_in_chunk(a->s, a->s->txn, n->inode, offset / CHUNK_SIZE,
+                                        &preallocated);
+        before += rounded(MAX(stored, preallocated));
         if (rc == 0)
             rc = predict_chunk(a->s->txn, n, done, start, start + count, &stored);
         if (rc)
             return rc;
-        after += rounded(stored);
+        after += rounded(MAX(stored, preallocated));
         done += count;
     }
     n->amount[QUOTA_BYTES] = after > before ? after - before : 0;
@@ -299,6 +305,12 @@ int apply_quota_check_write(struct apply *a, const struct inode *inode, uint64_t
                             uint64_t size)
 {
     return apply_quota_check_copy(a, inode, offset, size, NULL);
+}
+
+int apply_quota_check_preallocation(struct apply *a, const struct inode *inode, uint64_t bytes)
+{
+    struct need n = {.amount = {bytes, 0}, .is_exact = true, .inode = inode};
+    return check(a, inode->quota, 0, &n);
 }
 
 int apply_quota_check_allocation(struct apply *a, const struct inode *inode, uint64_t bytes)

@@ -17,8 +17,9 @@ enum {
     QUOTA_VERSION = 3,   /* `claim`, which may be 0, and `quota` follow */
     MARKED_VERSION = 4,  /* both, which may be 0, and the mark follow */
     CHANGES_VERSION = 5, /* all three, which may be 0, and the two changes follow */
+    PREALLOCATED_VERSION = 6, /* all these, which may be 0, and `preallocated` follow */
     INODE_SIZE = 1 + 7 * 4 + 11 * 8,
-    INODE_SIZE_MAX = INODE_SIZE + 2 * 8 + 4 + 4 * 8,
+    INODE_SIZE_MAX = INODE_SIZE + 2 * 8 + 4 + 4 * 8 + 3 * 8,
     CACHE_SIZE = 1024, /* a power of two */
 };
 
@@ -67,6 +68,8 @@ int inode_cache_load(struct store *s)
 
 static uint8_t version_of(const struct inode *i)
 {
+    if (i->preallocated.ranges)
+        return PREALLOCATED_VERSION;
     if (i->data_change.slot || i->attr_change.slot)
         return CHANGES_VERSION;
     if (i->attr.mark)
@@ -126,6 +129,11 @@ static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
         put_change(&w, i->data_change);
         put_change(&w, i->attr_change);
     }
+    if (version >= PREALLOCATED_VERSION) {
+        write_u64(&w, i->preallocated.ranges);
+        write_u64(&w, i->preallocated.cost.blocks);
+        write_u64(&w, i->preallocated.cost.space);
+    }
     ASSERT(!w.failed);
     return w.size;
 }
@@ -134,7 +142,7 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
     uint8_t version = cursor_u8(&c);
-    if (version < INODE_VERSION || version > CHANGES_VERSION)
+    if (version < INODE_VERSION || version > PREALLOCATED_VERSION)
         return -EBADMSG;
     i->attr.mode = cursor_u32(&c);
     i->attr.nlink = cursor_u32(&c);
@@ -159,6 +167,12 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
     i->attr.mark = version >= MARKED_VERSION ? cursor_u32(&c) : 0;
     i->data_change = get_change(&c, version);
     i->attr_change = get_change(&c, version);
+    i->preallocated = (struct preallocated){};
+    if (version >= PREALLOCATED_VERSION) {
+        i->preallocated.ranges = cursor_u64(&c);
+        i->preallocated.cost.blocks = cursor_u64(&c);
+        i->preallocated.cost.space = cursor_u64(&c);
+    }
     return cursor_done(&c) && i->attr.ino == ino ? 0 : -EBADMSG;
 }
 
@@ -168,7 +182,13 @@ int inode_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct inode *
     record_key_u64(key, ino);
     MDB_val value;
     int rc = record_get(s, txn, DB_INODES, record_val(key, sizeof key), &value);
-    return rc ? rc : inode_decode(value, ino, inode);
+    if (rc == 0)
+        rc = inode_decode(value, ino, inode);
+    if (rc == 0 && s->past) {
+        inode->attr.blocks = inode_data_blocks(inode);
+        inode->preallocated = (struct preallocated){};
+    }
+    return rc;
 }
 
 static int cached_write(struct store *s, struct cached *c)

@@ -16,6 +16,18 @@ struct inode_change {
     uint64_t author; /* 0: several hosts */
 };
 
+/* An amount of file data, in both units. */
+struct cost {
+    uint64_t blocks; /* as st_blocks and the quotas count it */
+    uint64_t space;  /* as the capacity does (fs/store/space.h) */
+};
+
+/* See fs/store/preallocation/preallocation.h. */
+struct preallocated {
+    uint64_t ranges;
+    struct cost cost; /* `attr.blocks` includes its blocks */
+};
+
 struct inode {
     struct fs_attr attr;
     uint64_t parent; /* of a directory; the root is its own, and so is what O_TMPFILE made.
@@ -30,7 +42,14 @@ struct inode {
                              none */
     uint64_t quota;       /* ID of the innermost quota (fs/store/records/quota.h); 0: none */
     struct inode_change data_change, attr_change;
+    struct preallocated preallocated;
 };
+
+/* The blocks of the stored chunks, including stale ones. */
+static inline uint64_t inode_data_blocks(const struct inode *i)
+{
+    return i->attr.blocks - i->preallocated.cost.blocks;
+}
 
 static inline bool inode_is_dir(const struct inode *i)
 {
@@ -68,7 +87,8 @@ static inline uint64_t inode_claimed_with(const struct inode *i)
     return inode_is_dir(i) ? i->attr.ino : i->parent;
 }
 
-/* From a reader's snapshot. 0, -ENOENT, -EBADMSG, -errno. */
+/* From a reader's snapshot. In the view of a user's snapshot, nothing is preallocated.
+ * 0, -ENOENT, -EBADMSG, -errno. */
 int inode_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct inode *inode);
 /* In the batch. 0, -ENOENT, -EBADMSG, -errno. */
 int inode_get(struct store *s, uint64_t ino, struct inode *inode);

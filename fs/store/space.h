@@ -7,7 +7,8 @@
  * 49 MiB in LMDB with files of 700 kB, and 60 MiB with files of 100 B to 33 kB. Sessions, members
  * and the records of garbage to be reaped are not counted, because they are bounded or temporary.
  *
- * A command that would grow the space beyond the capacity is answered ENOSPC and changes nothing.
+ * A command that would grow the space beyond the capacity is answered ENOSPC and changes nothing
+ * (fs/store/preallocation/preallocation.h has small exceptions).
  * What does not grow it always succeeds, also where the capacity was lowered below what is used. */
 #ifndef FS_SPACE_H
 #define FS_SPACE_H

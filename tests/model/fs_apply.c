@@ -10,13 +10,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/orphans/holders.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/records/state.h"
+#include "fs/store/versions.h"
 #include "migrate/old_levels.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
@@ -29,7 +32,7 @@
 
 enum { SLOTS = 5000, NODES = 3, RETRIES = 64, REAPS_MAX = 2000, AHEAD_MAX = 12 };
 enum {
-    SLOTS_MAX = 2 * SLOTS, /* of a history that lacks a rare situation */
+    SLOTS_MAX = 3 * SLOTS, /* of a history that lacks a rare situation */
     RARE_MIN = 5,
     SLOTS_PER_LEVEL = SLOTS / 32,      /* while the feature level rises */
     REMOVAL_SLOT = SLOTS - 3 * WINDOW, /* from which on the last host is to be removed */
@@ -63,7 +66,7 @@ static struct {
     uint64_t slots_at_current_level, full, refused_by_claims, write_behind, member_changes;
     uint64_t fenced[MODEL_FENCES], ended_fences, cut_mappings, masked_writes;
     uint64_t shared_chunks, unshared_chunks, marks, file_claims;
-    uint64_t waiting_files, reclaimed_files;
+    uint64_t waiting_files, reclaimed_files, preallocated_writes, released_ranges;
     uint64_t tight_copies; /* their clones fit only as references */
 } reached;
 
@@ -229,7 +232,8 @@ static struct fs_command next_ahead(struct fs_history *h, const struct fs_comman
 static bool may_write_behind(const struct model *m, uint64_t node, const struct fs_command *c)
 {
     struct fs_outcome refusal;
-    return c->op != FS_LOCK && c->op != FS_COPY && model_claimer(m, node, c) == node &&
+    return c->op != FS_LOCK && c->op != FS_COPY && !model_preallocates(m, c) &&
+           model_claimer(m, node, c) == node &&
            model_find_fence(m, node, time_of(slot_count + 1), c, &refusal) == MODEL_NO_FENCE;
 }
 
@@ -273,9 +277,15 @@ static struct fs_outcome expect_outcome(struct model *m, uint64_t node, const st
 {
     uint64_t before = model_may_lack_space(m, c) ? model_space(m) : UINT64_MAX;
     uint64_t references = model_reference_count(m, c->ino);
+    uint64_t limit = model_space_limit(m, c), preallocated = model_preallocated_chunks(m, c->ino);
+    uint64_t excess = 0; /* what preallocation.h allows */
     struct fs_outcome o = model_apply(m, node, time_of(slot_count), c, ino_made);
+    if (c->op == FS_FALLOCATE || c->op == FS_COPY)
+        excess = model_preallocated_chunks(m, c->ino) * VERSION_OVERHEAD;
+    reached.preallocated_writes += preallocated && c->op == FS_WRITE && !o.error;
+    reached.released_ranges += model_preallocated_chunks(m, c->ino) < preallocated;
     if (before != UINT64_MAX)
-        cr_assert(model_space(m) <= before || model_space(m) <= model_space_limit(m, c),
+        cr_assert(model_space(m) <= MAX(before, limit) + excess,
                   "slot %" PRIu64 " exceeds the capacity\n" REPLAY, slot_count, seed);
     reached.shared_chunks += model_reference_count(m, c->ino) > references;
     reached.unshared_chunks += model_reference_count(m, c->ino) < references;
@@ -678,6 +688,9 @@ static bool lacks_rare_situation(void)
 {
     if (level >= LEVEL_ABSENT_FILES && reached.reclaimed_files < RARE_MIN)
         return true;
+    if (level >= LEVEL_PREALLOCATION &&
+        MIN(reached.preallocated_writes, reached.released_ranges) < RARE_MIN)
+        return true;
     if (level >= LEVEL_LOST_LOCKS && (reached.fenced[MODEL_BARRED_FILE] < RARE_MIN ||
                                       reached.fenced[MODEL_ENDED_MOUNT] < RARE_MIN))
         return true;
@@ -712,6 +725,10 @@ static void expect_situations(void)
         EXPECT_REACHED(marks, 30);
     if (level >= LEVEL_MASKED_WRITES)
         EXPECT_REACHED(masked_writes, 8);
+    if (level >= LEVEL_PREALLOCATION) {
+        EXPECT_REACHED(preallocated_writes, RARE_MIN);
+        EXPECT_REACHED(released_ranges, RARE_MIN);
+    }
     if (level >= LEVEL_ABSENT_FILES) {
         EXPECT_REACHED(waiting_files, RARE_MIN);
         EXPECT_REACHED(reclaimed_files, 2);

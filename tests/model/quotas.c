@@ -29,6 +29,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/orphans/holds.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
 #include "migrate/old_levels.h"
@@ -178,7 +179,8 @@ static void check_state(void)
 static void check_refusal(const struct fs_command *c)
 {
     const struct store_fixture saved = f;
-    bool is_justified = c->op == FS_FALLOCATE || (c->op == FS_COPY && c->ino == c->from_ino);
+    bool is_justified = (c->op == FS_FALLOCATE && store_level(f.store) < LEVEL_PREALLOCATION) ||
+                        (c->op == FS_COPY && c->ino == c->from_ino);
     is_justified |= absent && c->ino && !find_node(c->ino); /* no program could write it */
     store_fixture_begin(&f);
     is_justified |= record_count(f.store, f.store->txn, DB_STALE) > 0; /* the caller retries */
@@ -317,6 +319,8 @@ static struct fs_command some_change(const struct host *h, bool is_local)
         FS_WRITE,  FS_WRITE,  FS_WRITE,  FS_WRITE,   FS_RENAME,  FS_RENAME,    FS_RENAME, FS_LINK,
         FS_UNLINK, FS_RMDIR,  FS_COPY,   FS_SYMLINK, FS_SETATTR, FS_FALLOCATE, FS_TMPFILE};
     static const uint32_t rename_flags[] = {0, 0, 0, RENAME_EXCHANGE, RENAME_WHITEOUT};
+    static const uint32_t fallocate_modes[] = {0, FALLOC_FL_KEEP_SIZE,
+                                               FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE};
     static const char names[] = "abcde";
     static uint8_t data[SIZE_LIMIT] = "target";
     struct fs_command c = {.op = ops[below(ARRAY_COUNT(ops))], .mode = 0777, .data = data};
@@ -341,7 +345,7 @@ static struct fs_command some_change(const struct host *h, bool is_local)
     if (c.op == FS_RENAME)
         c.flags = rename_flags[below(ARRAY_COUNT(rename_flags))];
     if (c.op == FS_FALLOCATE)
-        c.mode = below(2) ? FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE : 0;
+        c.mode = fallocate_modes[below(ARRAY_COUNT(fallocate_modes))];
     return c;
 }
 

@@ -5,18 +5,22 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/falloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/fsck.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/records/kind_key.h"
 #include "fs/store/sharing/restore_reserve.h"
+#include "fs/store/space.h"
 #include "fs/store/versions.h"
 #include "migrate/old_levels.h"
 #include "tests/support/model/follower.h"
@@ -350,18 +354,6 @@ static bool never_grows(const struct fs_command *c)
            (c->op == FS_SETATTR && !(c->set & FS_SET_MODE) && c->size == 0);
 }
 
-static void check_space(const struct fs_command *c, int error, const struct meta *before)
-{
-    const char *op = fs_op_name(c->op);
-    uint64_t space = f.store->meta.space, capacity = before->capacity;
-    CHECK(space <= before->space || capacity == 0 || space <= capacity,
-          "%s exceeds the capacity by %" PRIu64, op, space - capacity);
-    CHECK(!never_grows(c) || (space <= before->space && error != ENOSPC), "%s needs space", op);
-    reached.refused += error == ENOSPC && has_snapshot();
-    reached.removals_when_full +=
-        never_grows(c) && !error && has_snapshot() && capacity && before->space >= capacity;
-}
-
 static struct inode inode_of(uint64_t ino)
 {
     struct inode inode;
@@ -370,6 +362,32 @@ static struct inode inode_of(uint64_t ino)
         inode = (struct inode){.data = 0};
     store_read_end(f.reader);
     return inode;
+}
+
+/* What a change of preallocated bytes may take without a check (preallocation.h). */
+static uint64_t excess_of(const struct fs_command *c, int error)
+{
+    const bool is_fallocate = c->op == FS_FALLOCATE;
+    const bool is_copy = c->op == FS_COPY || c->op == FS_SNAPSHOT_COPY;
+    if (error || !(is_fallocate || is_copy) || inode_of(c->ino).preallocated.ranges == 0)
+        return 0;
+    uint64_t per_chunk =
+        is_copy || (c->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) ? VERSION_OVERHEAD : 0;
+    if (is_fallocate && (c->mode & FALLOC_FL_ZERO_RANGE) && store_fixture_has_garbage(&f))
+        per_chunk += space_of_chunk(CHUNK_SIZE);
+    return SPACE_PREALLOCATION + (c->size / CHUNK_SIZE + 2) * per_chunk;
+}
+
+static void check_space(const struct fs_command *c, int error, const struct meta *before)
+{
+    const char *op = fs_op_name(c->op);
+    uint64_t space = f.store->meta.space, capacity = before->capacity;
+    CHECK(capacity == 0 || space <= MAX(before->space, capacity) + excess_of(c, error),
+          "%s exceeds the capacity by %" PRIu64, op, space - capacity);
+    CHECK(!never_grows(c) || (space <= before->space && error != ENOSPC), "%s needs space", op);
+    reached.refused += error == ENOSPC && has_snapshot();
+    reached.removals_when_full +=
+        never_grows(c) && !error && has_snapshot() && capacity && before->space >= capacity;
 }
 
 static uint64_t restore_reserve(void)

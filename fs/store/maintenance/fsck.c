@@ -38,6 +38,7 @@
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/members.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 #include "fs/store/space.h"
@@ -76,6 +77,7 @@ struct check {
     uint64_t page_size;
     uint64_t sum[2];
     uint64_t orphans, garbage, blocks, names, cookies, space, stubs;
+    uint64_t ranges, ranges_recorded; /* preallocated ones */
     struct lock_table locks; /* room for one */
     struct locks_totals locked;
     struct claims claims;
@@ -198,12 +200,14 @@ static void on_inode(struct check *k, MDB_val key)
         return;
     }
     k->f->inodes++;
-    k->space += SPACE_INODE;
+    k->space += SPACE_INODE + seen->inode.preallocated.cost.space;
+    k->blocks += seen->inode.preallocated.cost.blocks;
+    k->ranges_recorded += seen->inode.preallocated.ranges;
     k->orphans += seen->inode.attr.nlink == 0;
     HASH_ADD(by_ino, k->inodes, inode.attr.ino, sizeof ino, seen);
     struct data *d = data_of(k, seen->inode.data);
     d->has_owner = true;
-    d->owner_blocks = seen->inode.attr.blocks;
+    d->owner_blocks = inode_data_blocks(&seen->inode);
 }
 
 static void on_dirent(struct check *k, MDB_val key)
@@ -308,6 +312,7 @@ static void on_orphan(struct check *k, MDB_val key, MDB_val value)
         k->garbage += totals.deleted;
     }
     k->space += fsck_shared_space(k->s, k->txn, key, value);
+    k->ranges += kind[0] == KIND_PREALLOCATION;
     if (kind[0] >= HISTORY_TOTALS)
         return;
     if (key.mv_size != (kind[0] == WAITING_ORDER ? ORDER_KEY_SIZE : KIND_KEY_SIZE)) {
@@ -429,6 +434,8 @@ static void judge_inode(struct check *k, const struct seen *seen)
             names, i->attr.nlink);
     if (seen->xattrs != i->xattr_count || seen->xattr_bytes != i->xattr_bytes)
         say(k, "inode %" PRIu64 " has a wrong count or size of extended attributes", ino);
+    if (!preallocation_is_consistent(k->s, k->txn, i))
+        say(k, "inode %" PRIu64 " has a wrong amount of preallocated space", ino);
 }
 
 static void judge_number(struct check *k, const char *what, uint64_t found, uint64_t counted)
@@ -559,6 +566,7 @@ static void judge(struct check *k)
     judge_number(k, "bytes", k->blocks * 512, k->meta.bytes);
     judge_number(k, "space", k->space, k->meta.space);
     judge_number(k, "chunks without data", k->stubs, k->meta.stubs);
+    judge_number(k, "preallocated ranges", k->ranges, k->ranges_recorded);
     judge_number(k, "orphans", k->orphans, k->meta.orphans);
     judge_number(k, "garbage records", k->garbage, k->meta.garbage);
     judge_number(k, "names in listings", k->cookies, k->names);

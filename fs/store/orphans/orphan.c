@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "fs/store/chunk.h"
 #include "fs/store/orphans/holds.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/records/record.h"
 #include "fs/store/stale.h"
 #include "fs/store/tree_snapshots.h"
@@ -17,7 +18,7 @@ enum {
 
 bool orphan_is_large(const struct inode *inode)
 {
-    return inode->attr.blocks > FREED_AT_ONCE_BLOCKS;
+    return inode_data_blocks(inode) > FREED_AT_ONCE_BLOCKS;
 }
 
 /* Removes the chunks of @data, which no named file has had since @slot. */
@@ -51,6 +52,7 @@ static int find_unnamed_since(struct store *s, const struct inode *inode, uint64
 
 int orphan_shed_data(struct store *s, struct inode *inode, uint64_t new_id)
 {
+    ASSERT(inode->preallocated.ranges == 0);
     uint64_t numbers[] = {inode->attr.blocks, s->meta.applied};
     uint32_t count = s->snapshots->totals.newest ? 2 : 1;
     int rc = inode->attr.nlink ? 0 : find_unnamed_since(s, inode, &numbers[1]);
@@ -66,14 +68,18 @@ int orphan_shed_data(struct store *s, struct inode *inode, uint64_t new_id)
 /* Deletions that free_some() needs for all of @inode, at most. */
 static uint64_t cost_of(const struct inode *inode)
 {
-    uint64_t chunks = orphan_is_large(inode) ? 0 : inode->attr.blocks / 8;
-    return chunks + inode->xattr_count + 1;
+    uint64_t chunks = orphan_is_large(inode) ? 0 : inode_data_blocks(inode) / 8;
+    return chunks + inode->preallocated.ranges + inode->xattr_count + 1;
 }
 
 /* Free what the slot may still delete of @inode, which nobody holds; *@is_done: all of it. */
 static int free_some(struct store *s, struct inode *inode, bool *is_done)
 {
-    int rc = orphan_is_large(inode) ? orphan_shed_data(s, inode, s->meta.next_ino++) : 0;
+    *is_done = false;
+    int rc = preallocation_remove_some(s, inode);
+    if (rc || inode->preallocated.ranges > 0)
+        return rc ? rc : inode_put(s, inode);
+    rc = orphan_is_large(inode) ? orphan_shed_data(s, inode, s->meta.next_ino++) : 0;
     uint64_t slot = 0;
     if (rc == 0 && inode->attr.blocks)
         rc = find_unnamed_since(s, inode, &slot);

@@ -65,5 +65,6 @@ int waiting_price_step(struct store *s, const struct inode *inode, uint64_t slot
         return rc;
     /* A snapshot has paid for its version of the inode. Attributes cost at least their size. */
     p->price.space += SPACE_INODE + (snapshot ? 0 : inode->xattr_bytes);
+    p->price.space += inode->preallocated.cost.space;
     return 0;
 }

@@ -386,7 +386,7 @@ static int compare_data(struct lister *l, const struct inode *old, struct tree_l
 {
     struct inode_pair p = {r->ino, {true, true}, {*old}};
     int rc = read_inode(l, TREE_NEW, r->ino, &p.of[TREE_NEW]);
-    r->bytes = p.of[TREE_NEW].attr.blocks * 512;
+    r->bytes = inode_data_blocks(&p.of[TREE_NEW]) * 512;
     for (uint64_t index = 0; rc == 0; index++) {
         rc = tree_changes_next_chunk(l->changes, &p, &index);
         if (rc)

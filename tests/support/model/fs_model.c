@@ -14,6 +14,7 @@
 
 #include "base/assert.h"
 #include "base/level.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "migrate/old_levels.h"
 #include "migrate/old_marks.h"
 
@@ -231,7 +232,33 @@ static void count_blocks(struct model_node *n)
 {
     n->attr.blocks = 0;
     for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
-        n->attr.blocks += (n->stored[i] + 4095) / 4096 * 8;
+        n->attr.blocks += (MAX(n->stored[i], n->preallocated[i]) + 4095) / 4096 * 8;
+}
+
+/* Returns true if a chunk with bytes from @from to @to has preallocated ones. */
+static bool is_preallocated(const struct model_node *n, uint64_t from, uint64_t to)
+{
+    for (uint64_t i = from / CHUNK_SIZE; i < MODEL_CHUNKS_MAX && i * CHUNK_SIZE < to; i++)
+        if (n->preallocated[i])
+            return true;
+    return false;
+}
+
+static void preallocate(struct model_node *n, uint64_t from, uint64_t to)
+{
+    ASSERT(to <= MODEL_CHUNKS_MAX * CHUNK_SIZE);
+    for (uint64_t i = from / CHUNK_SIZE; i * CHUNK_SIZE < to; i++)
+        n->preallocated[i] = MAX(n->preallocated[i], MIN(to - i * CHUNK_SIZE, CHUNK_SIZE));
+    count_blocks(n);
+}
+
+/* Like its data, the preallocation of a chunk can only lose its end. */
+static void release_preallocation(struct model_node *n, uint64_t from, uint64_t to)
+{
+    for (uint64_t i = 0, start = 0; i < MODEL_CHUNKS_MAX; i++, start += CHUNK_SIZE)
+        if (start + n->preallocated[i] <= to)
+            n->preallocated[i] = MIN(n->preallocated[i], from - MIN(from, start));
+    count_blocks(n);
 }
 
 /* Bytes from @from to @to become @bytes; NULL: a hole. */
@@ -274,6 +301,8 @@ static void resize(const struct model *m, struct model_node *n, uint64_t size)
 {
     if (size < n->attr.size)
         mark(m, n, true);
+    if (size <= n->attr.size)
+        release_preallocation(n, size, UINT64_MAX);
     if (size < n->attr.size && n->data) {
         uint64_t end = MODEL_CHUNKS_MAX * CHUNK_SIZE;
         put_bytes(n, size < end ? size : end, end, NULL);
@@ -320,6 +349,15 @@ static uint64_t size_of_copy(const struct model_node *from, const struct fs_comm
     return MIN(c->size, from->attr.size - MIN(c->from_offset, from->attr.size));
 }
 
+/* A copy from or to preallocated chunks shares nothing. */
+static bool may_share(const struct model_node *from, const struct model_node *to,
+                      const struct fs_command *c)
+{
+    const uint64_t size = size_of_copy(from, c);
+    return !is_preallocated(from, c->from_offset, c->from_offset + size) &&
+           !is_preallocated(to, c->offset, c->offset + size);
+}
+
 /* True if copying these @size bytes replaces a whole chunk of @to with a whole chunk of @from. */
 static bool is_clone(const struct model_node *from, uint64_t from_offset,
                      const struct model_node *to, uint64_t offset, uint64_t size)
@@ -331,7 +369,7 @@ static bool is_clone(const struct model_node *from, uint64_t from_offset,
 
 /* ---- space ---- */
 
-enum { PRICE_OF_REFERENCE = 194 };
+enum { PRICE_OF_REFERENCE = 194, PRICE_OF_VERSION = 192, PRICE_OF_RANGE = 160 };
 
 static uint64_t price_of_record(uint64_t key, uint64_t value)
 {
@@ -350,9 +388,27 @@ static uint64_t price_of_chunk(uint64_t size)
     return size ? price_of_record(16, 24 + size) : 0;
 }
 
-static uint64_t price_of_data(const struct model_node *n)
+/* The bytes that are preallocated, but not stored. */
+static uint64_t price_of_unused(const struct model_node *n)
 {
     uint64_t sum = 0;
+    for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
+        if (n->preallocated[i] > n->stored[i])
+            sum += price_of_chunk(n->preallocated[i]) +
+                   (n->stored[i] ? -price_of_chunk(n->stored[i]) : PRICE_OF_VERSION);
+    return sum;
+}
+
+static bool continues_range(const struct model_node *n, size_t index)
+{
+    return index > 0 && n->preallocated[index - 1] == CHUNK_SIZE;
+}
+
+static uint64_t price_of_data(const struct model_node *n)
+{
+    uint64_t sum = price_of_unused(n);
+    for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
+        sum += n->preallocated[i] && !continues_range(n, i) ? PRICE_OF_RANGE : 0;
     for (size_t i = 0; i < MODEL_CHUNKS_MAX; i++)
         sum += n->shared[i] ? PRICE_OF_REFERENCE : price_of_chunk(n->stored[i]);
     return sum;
@@ -413,13 +469,28 @@ uint64_t model_reference_count(const struct model *m, uint64_t ino)
     return count;
 }
 
+bool model_preallocates(const struct model *m, const struct fs_command *c)
+{
+    return m->level >= LEVEL_PREALLOCATION && c->op == FS_FALLOCATE &&
+           !(c->mode & FALLOC_FL_PUNCH_HOLE);
+}
+
+uint64_t model_preallocated_chunks(const struct model *m, uint64_t ino)
+{
+    const struct model_node *n = node_of(m, ino);
+    uint64_t count = 0;
+    for (size_t i = 0; n && i < MODEL_CHUNKS_MAX; i++)
+        count += n->preallocated[i] > 0;
+    return count;
+}
+
 /* Returns the file whose data @c changes if that involves shared chunks, otherwise NULL. */
 static const struct model_node *find_sharing_target(const struct model *m,
                                                     const struct fs_command *c)
 {
     bool is_hole = c->op == FS_FALLOCATE && c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
-    bool changes_data =
-        c->op == FS_WRITE || is_hole || (c->op == FS_SETATTR && (c->set & FS_SET_SIZE));
+    bool changes_data = c->op == FS_WRITE || is_hole || model_preallocates(m, c) ||
+                        (c->op == FS_SETATTR && (c->set & FS_SET_SIZE));
     bool shares = c->op == FS_COPY || (changes_data && model_reference_count(m, c->ino) > 0);
     return shares ? node_of(m, c->ino) : NULL;
 }
@@ -457,19 +528,38 @@ static uint64_t growth_of_cut(const struct model_node *n, uint64_t offset)
     return offset % CHUNK_SIZE ? growth_of_chunk(n, offset / CHUNK_SIZE, 0) : 0;
 }
 
+static uint64_t unused_after(const struct model_node *n, const struct fs_command *fallocate)
+{
+    struct model_node after = *n;
+    preallocate(&after, fallocate->offset, fallocate->offset + fallocate->size);
+    return price_of_unused(&after);
+}
+
+/* At most this much is added by the preallocation of @c, if @n shares no chunks. */
+static uint64_t growth_of_preallocation(const struct model_node *n, const struct fs_command *c)
+{
+    const size_t first = c->offset / CHUNK_SIZE;
+    return unused_after(n, c) - price_of_unused(n) +
+           (n->preallocated[first] || continues_range(n, first) ? 0 : PRICE_OF_RANGE);
+}
+
 /* The same for @c, whose target is @n. */
 static uint64_t growth_of_command(const struct model *m, const struct model_node *n,
                                   const struct fs_command *c)
 {
     if (c->op == FS_COPY) {
         const struct model_node *from = node_of(m, c->from_ino);
-        return growth_of_range(n, c->offset, size_of_copy(from, c), from, c->from_offset);
+        return growth_of_range(n, c->offset, size_of_copy(from, c),
+                               may_share(from, n, c) ? from : nullptr, c->from_offset);
     }
     if (c->op == FS_WRITE)
         return growth_of_range(n, c->flags & FS_WRITE_APPEND ? n->attr.size : c->offset,
                                c->data_size, NULL, 0);
     if (c->op == FS_SETATTR)
         return growth_of_cut(n, c->size);
+    if (model_preallocates(m, c)) /* a chunk at the end of a zeroed range is counted twice */
+        return growth_of_preallocation(n, c) +
+               2 * growth_of_range(n, c->offset, c->size, nullptr, 0);
     return growth_of_cut(n, c->offset) + growth_of_cut(n, MIN(c->offset + c->size, n->attr.size));
 }
 
@@ -477,7 +567,8 @@ bool model_may_lack_space(const struct model *m, const struct fs_command *c)
 {
     const struct model_node *n = m->capacity ? find_sharing_target(m, c) : NULL;
     uint64_t growth = n ? growth_of_command(m, n, c) : 0;
-    return growth > 0 && model_space(m) + growth > model_space_limit(m, c);
+    uint64_t limit = model_preallocates(m, c) ? m->capacity : model_space_limit(m, c);
+    return growth > 0 && model_space(m) + growth > limit;
 }
 
 void model_set_capacity(struct model *m, uint64_t bytes)
@@ -488,7 +579,10 @@ void model_set_capacity(struct model *m, uint64_t bytes)
 uint64_t model_space_limit(const struct model *m, const struct fs_command *c)
 {
     bool is_mapped = c->op == FS_WRITE && (c->flags & FS_WRITE_MAPPED);
-    return m->capacity + (is_mapped && m->level >= LEVEL_MAPPING_RESERVE ? m->capacity / 64 : 0);
+    const struct model_node *n = model_preallocates(m, c) ? node_of(m, c->ino) : nullptr;
+    bool is_stored = n && unused_after(n, c) == price_of_unused(n);
+    bool has_reserve = is_stored || (is_mapped && m->level >= LEVEL_MAPPING_RESERVE);
+    return m->capacity + (has_reserve ? m->capacity / 64 : 0);
 }
 
 static int check_space(const struct model *m, uint64_t before, uint64_t after)
@@ -879,11 +973,11 @@ static void clone_chunk(struct model_node *from, size_t source, struct model_nod
 
 /* Copies @size bytes that lie within one chunk of @from. */
 static void copy_piece(struct model_node *from, uint64_t from_offset, struct model_node *to,
-                       uint64_t offset, uint64_t size)
+                       uint64_t offset, uint64_t size, bool shares)
 {
     size_t source = from_offset / CHUNK_SIZE, index = offset / CHUNK_SIZE;
     bool is_hole = from->stored[source] <= from_offset % CHUNK_SIZE;
-    if (is_clone(from, from_offset, to, offset, size))
+    if (shares && is_clone(from, from_offset, to, offset, size))
         clone_chunk(from, source, to, index);
     else
         put_bytes(to, offset, offset + size, is_hole ? NULL : from->data + from_offset);
@@ -895,9 +989,10 @@ static int do_copy(struct model *m)
     const struct fs_command *c = m->c;
     struct model_node *from = node_of(m, c->from_ino), *to = node_of(m, c->ino);
     uint64_t size = size_of_copy(from, c);
+    const bool shares = may_share(from, to, c);
     for (uint64_t done = 0, piece; done < size; done += piece) {
         piece = MIN(size - done, CHUNK_SIZE - (c->from_offset + done) % CHUNK_SIZE);
-        copy_piece(from, c->from_offset + done, to, c->offset + done, piece);
+        copy_piece(from, c->from_offset + done, to, c->offset + done, piece, shares);
     }
     if (size > 0) {
         to->attr.size = MAX(to->attr.size, c->offset + size);
@@ -922,10 +1017,19 @@ static int do_fallocate(struct model *m)
     if (error)
         return error == EINVAL ? ENODEV : error;
     uint64_t end = c->offset + c->size;
-    if (!is_hole)
+    if (model_preallocates(m, c))
+        error = check_space(m, 0, growth_of_preallocation(n, c));
+    else if (!is_hole)
         error = check_space(m, n->attr.blocks * 512, c->size);
     if (error)
         return error;
+    if (model_preallocates(m, c)) {
+        preallocate(n, c->offset, end);
+        for (uint64_t i = c->offset / CHUNK_SIZE; i * CHUNK_SIZE < end; i++)
+            unshare_chunk(n, i);
+    } else if (is_hole) {
+        release_preallocation(n, c->offset, end);
+    }
     if (is_hole && c->offset < n->attr.size)
         put_bytes(n, c->offset, end < n->attr.size ? end : n->attr.size, NULL);
     drop_privileges(m, n, c->uid != 0);

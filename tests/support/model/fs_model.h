@@ -16,6 +16,9 @@ void model_free(struct model *m);
 struct fs_outcome model_apply(struct model *m, uint64_t node, uint64_t time_ns,
                               const struct fs_command *c, uint64_t ino_made);
 
+/* True if @c is an fallocate that reserves its range. */
+bool model_preallocates(const struct model *m, const struct fs_command *c);
+uint64_t model_preallocated_chunks(const struct model *m, uint64_t ino);
 /* The inode @ino exists. */
 bool model_has(const struct model *m, uint64_t ino);
 

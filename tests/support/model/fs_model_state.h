@@ -46,6 +46,7 @@ struct model_node {
     struct model_xattr xattrs[MODEL_XATTRS_MAX];
     uint8_t *data; /* MODEL_CHUNKS_MAX chunks, or NULL */
     size_t stored[MODEL_CHUNKS_MAX];
+    size_t preallocated[MODEL_CHUNKS_MAX]; /* the first bytes of each chunk, stored or not */
     struct model_shared *shared[MODEL_CHUNKS_MAX]; /* NULL: the chunk is not a reference */
     uint64_t holders; /* of an orphan: a bit for each node id */
 };

@@ -170,6 +170,7 @@ struct tree_image tree_image_take(struct store_reader *r)
         note_error(&image, store_getattr(r, f.attr.ino, &f.attr));
         note_error(&image, inode_read(r->s, r->txn, f.attr.ino, &inode));
         f.data_id = inode.data;
+        f.attr.blocks -= inode.preallocated.cost.blocks; /* snapshots and backups omit them */
         mix_attr(&f.hashes[IMAGE_ATTR], &f.attr);
         if (S_ISDIR(f.attr.mode))
             take_dir(&image, r, &f);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
@@ -319,7 +320,14 @@ Test(absent_hosts, fallocate_sees_their_space_as_free)
     const uint64_t target = file_of("target", 0);
     waiting_file(2);
     op_set_capacity(&f, usage().space);
-    made(op_fallocate(&f, target, 0, 2 * CHUNK_SIZE, FALLOC_FL_KEEP_SIZE));
+    if (store_level(f.store) >= LEVEL_PREALLOCATION) { /* it takes the space, like a write */
+        const struct fs_outcome refused = op_fallocate(&f, target, 0, CHUNK_SIZE, 0);
+        cr_assert(refused.error == ENOSPC && refused.from > 0);
+        cr_expect_eq(reclaim(refused.from), 1);
+        made(op_fallocate(&f, target, 0, CHUNK_SIZE, 0));
+    } else {
+        made(op_fallocate(&f, target, 0, 2 * CHUNK_SIZE, FALLOC_FL_KEEP_SIZE));
+    }
     cr_expect_eq(op_fallocate(&f, target, 0, 3 * CHUNK_SIZE, FALLOC_FL_KEEP_SIZE).error, ENOSPC);
 }
 

@@ -8,8 +8,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/space.h"
 #include "fs/store/records/state.h"
+#include "fs/store/versions.h"
 #include "migrate/old_levels.h"
 #include "tests/support/store_ops.h"
 
@@ -161,10 +163,13 @@ Test(apply_space, what_just_fits_is_done_and_costs_what_it_says)
 
 Test(apply_space, an_allocation_that_could_not_be_written_is_refused)
 {
-    leave(9999);
+    const bool reserves = store_level(f.store) >= LEVEL_PREALLOCATION;
+    const uint64_t needed =
+        reserves ? space_of_chunk(10000) + VERSION_OVERHEAD + SPACE_PREALLOCATION : 10000;
+    leave(needed - 1);
     cr_expect_eq(do_allocate().error, ENOSPC);
     cr_expect_eq(do_allocate_within().error, ENOSPC);
-    leave(10000);
+    leave(needed);
     cr_expect_eq(do_allocate_within().error, 0, "the file has the rest");
     cr_expect_eq(op_fallocate(&f, file, 0, SIZE, 0).error, 0);
 }
@@ -192,7 +197,8 @@ Test(apply_space, what_does_not_grow_succeeds_where_more_is_used_than_there_may_
     cr_expect_eq(
         op_fallocate(&f, file, 0, CHUNK_SIZE + 5, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE).error,
         0);
-    cr_expect_eq(op_fallocate(&f, file, 100, CHUNK_SIZE, FALLOC_FL_ZERO_RANGE).error, 0);
+    cr_expect_eq(op_fallocate(&f, file, 100, CHUNK_SIZE, FALLOC_FL_ZERO_RANGE).error,
+                 store_level(f.store) >= LEVEL_PREALLOCATION ? ENOSPC : 0, "it fills the hole");
     cr_expect_eq(op_truncate(&f, file, CHUNK_SIZE + 10).error, 0);
     cr_expect_eq(op_rename(&f, FS_ROOT_INO, "elif", dir, "other", 0).error, 0, "in its place");
     cr_expect_eq(op_unlink(&f, dir, "other").error, 0);

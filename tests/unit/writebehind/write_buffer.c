@@ -13,6 +13,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/dirent.h"
+#include "fs/store/preallocation/preallocation.h"
 #include "fs/store/reader.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/writebehind/saved.h"
@@ -577,8 +578,10 @@ Test(write_buffer, leaves_an_allocation_to_the_log)
     struct fs_command c = {.op = FS_FALLOCATE, .ino = outcome.attr.ino, .size = MIB};
     cr_expect_eq(make(&c), ERESTART);
     send(1);
-    cr_expect_eq(op_ahead(&f, generation(), 2, &c).error, 0, "version 0.3.0 buffered it");
-    cr_expect_eq(store_fixture_attr(&f, c.ino).size, MIB);
+    if (store_level(f.store) < LEVEL_PREALLOCATION) {
+        cr_expect_eq(op_ahead(&f, generation(), 2, &c).error, 0, "version 0.3.0 buffered it");
+        cr_expect_eq(store_fixture_attr(&f, c.ino).size, MIB);
+    }
     c.mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
     cr_expect_eq(make(&c), 0);
 }
