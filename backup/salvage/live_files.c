@@ -117,7 +117,7 @@ static bool has_right_chunks(struct copy *c, const struct inode *inode)
             blocks += 8 * howmany(is_shared ? shared.size : r.size - CHUNK_HEAD_SIZE, 4096);
     }
     record_cursor_close(&cursor);
-    return blocks == inode->attr.blocks;
+    return blocks == inode_data_blocks(inode);
 }
 
 /* Returns true if all chunks could be read. */
@@ -221,7 +221,7 @@ static bool may_have_snapshots(const struct copy *c)
 {
     uint64_t first = (uint64_t)HISTORY_TOTALS << 56;
     int rc = rebuild_seek(c->from, DB_HISTORY, &first);
-    return !loader_has_all(c->loader, DB_HISTORY) || (rc != -ENOENT && first >> 56 != KIND_WRITERS);
+    return !loader_has_all(c->loader, DB_HISTORY) || (rc != -ENOENT && first >> 56 < KIND_WRITERS);
 }
 
 int live_files_copy(const struct loader *from, const struct tree_header *header, struct rebuild *b,

@@ -103,6 +103,7 @@ int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64
         return rc;
     *room = (struct store_file_room){.quota = q.id ? q.root : 0,
                                      .is_new = watermark_is_new_id(&newest.watermark, ino),
+                                     .freed = start ? 0 : inode.preallocated.cost.space,
                                      .next = start};
     return examine_chunks(r, inode.data, totals.newest, end, room);
 }
