@@ -190,11 +190,14 @@ static bool get_schedule(const msgpack_object *status, char value[SETTING_VALUE_
 {
     const msgpack_object *schedule = admin_get(admin_get(status, "snapshots"), "schedule");
     size_t size = 0;
-    snprintf(value, SETTING_VALUE_SIZE, "off");
+    const unsigned automatic = snapshot_automatic_rules(admin_get(status, "snapshots"));
+    snprintf(value, SETTING_VALUE_SIZE, automatic ? "automatic" : "off");
+    size = automatic ? strlen(value) : 0;
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
         const char *name = tree_snapshot_rule_name(rule);
         uint64_t count = admin_get_u64(schedule, name, 0);
-        if (count > 0)
+        bool overrides = automatic && tree_snapshot_automatic_count(rule) > 0;
+        if (!(automatic >> rule & 1) && (count > 0 || overrides))
             size += (size_t)snprintf(value + size, SETTING_VALUE_SIZE - size, "%s%s=%" PRIu64,
                                      size ? "," : "", name, count);
     }

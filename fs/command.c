@@ -7,6 +7,7 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "consensus/state/membership.h"
+#include "fs/tree_snapshot.h"
 #include "fs/write_mask.h"
 
 /* The groups of fields a command may have, in the order in which they are written. */
@@ -76,7 +77,7 @@ static const struct layout {
     [FS_FORGET] = {"forget", HAS_INOS | MAY_ASK_SYNC},
     [FS_REAP] = {"reap", HAS_SIZE},
     [FS_HOLD] = {"hold", HAS_INOS, LEVEL_ABSENT_FILES},
-    [FS_RECLAIM] = {"reclaim", HAS_OFFSET | HAS_SIZE, LEVEL_ABSENT_FILES},
+    [FS_RECLAIM] = {"reclaim", HAS_OFFSET | HAS_SIZE | MAY_HAVE_SLOT, LEVEL_ABSENT_FILES},
     [FS_SESSION_OPEN] = {"session-open", HAS_NONCE},
     [FS_VERIFY] = {"verify", HAS_NONCE},
     [FS_INVITE] = {"invite", HAS_MEMBER | HAS_FLAGS | HAS_SIZE | HAS_NONCE | HAS_SECRET},
@@ -124,7 +125,7 @@ static const struct layout {
     [FS_ACKNOWLEDGE_LOSSES] = {"acknowledge-losses", HAS_NONCE},
     [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE},
     [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME | MAY_HAVE_SLOT},
-    [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME},
+    [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME | MAY_HAVE_SLOT},
     [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME},
     [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA},
     [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME | MAY_HAVE_SLOT},
@@ -221,6 +222,8 @@ uint32_t fs_command_level(const struct fs_command *c)
         return LEVEL_MASKED_WRITES;
     if (is_join_with_key(c))
         return LEVEL_HOST_KEYS;
+    if (c->op == FS_SNAPSHOT_KEEP && c->slot)
+        return LEVEL_AUTOMATIC_SNAPSHOTS;
     return c->lock.flags & FS_LOCK_ENDED ? LEVEL_LOST_LOCKS : fs_op_level(c->op);
 }
 

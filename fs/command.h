@@ -40,8 +40,9 @@ enum fs_op {
     FS_REAP = 15,   /* deletions_max: records of garbage to delete, no more */
     /* inos: the author has returned, and uses these waiting files (fs/store/orphans/holds.h) */
     FS_HOLD = 89,
-    /* size offset: if the usage exceeds `size`, reclaims space (fs/apply/apply_space.h) until it is
-     * `offset` below that, as far as one slot can; outcome.offset is the number of freed files */
+    /* size offset slot: if the usage exceeds `size`, reclaims space (fs/apply/apply_space.h) until
+     * it is `offset` below that, as far as one slot can; outcome.offset is the number of freed
+     * files. With a slot, only the automatic snapshots up to that one yield */
     FS_RECLAIM = 90,
     FS_SESSION_OPEN = 16, /* nonce; sequence 0 */
     FS_VERIFY = 17,       /* nonce: every replica takes the digest at this slot */
@@ -121,9 +122,10 @@ enum fs_op {
      * too many; EALREADY: the rule is off, or its latest snapshot had that period */
     FS_SNAPSHOT = 51,
     FS_SNAPSHOT_DELETE = 52,   /* name slot(that it must have, or 0) */
-    FS_SNAPSHOT_KEEP = 53,     /* name: the schedule will not delete it */
+    FS_SNAPSHOT_KEEP = 53,     /* name: the schedule will not delete it. With the slot that it must
+                                  have, it stays in its rule, and only ceases to be automatic */
     FS_SNAPSHOT_SCHEDULE = 54, /* data(how many to keep, as a little-endian u16 for each rule from
-                                  TREE_SNAPSHOT_HOURLY on, or TREE_SNAPSHOT_KEEP_SAME). EOVERFLOW:
+                                  TREE_SNAPSHOT_HOURLY on, or TREE_SNAPSHOT_KEEP_*). EOVERFLOW:
                                   too many in all */
     FS_SNAPSHOT_ACCESS = 55,   /* flags(enum tree_snapshot_access) number(the group) */
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is

@@ -76,7 +76,6 @@ struct touched touched_by(const struct fs_command *c)
     case FS_READ: /* changes only atimes, which may be stale anyway */
     case FS_REAP:
     case FS_HOLD:
-    case FS_RECLAIM: /* no host with a session holds the files */
     case FS_SESSION_OPEN:
     case FS_SET_CAPACITY:
     case FS_VERIFY:
@@ -122,6 +121,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_SET_LOCK_TIMEOUT:
     case FS_SET_STALE_ACCESS:
         return t;
+    case FS_RECLAIM: /* no host with a session holds the files that it frees */
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:
     case FS_SNAPSHOT_EXPIRE:

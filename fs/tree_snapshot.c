@@ -2,6 +2,13 @@
 
 #include <string.h>
 
+unsigned tree_snapshot_automatic_count(enum tree_snapshot_rule rule)
+{
+    static const unsigned counts[TREE_SNAPSHOT_RULES] = {[TREE_SNAPSHOT_HOURLY] = 24,
+                                                         [TREE_SNAPSHOT_DAILY] = 7};
+    return counts[rule];
+}
+
 const char *tree_snapshot_rule_name(enum tree_snapshot_rule rule)
 {
     static const char *const names[] = {"manual", "hourly", "daily", "weekly", "monthly"};

@@ -5,11 +5,26 @@
 
 #include <stddef.h>
 
+#include "base/level.h"
+
+enum {
+    /* A rule of the schedule can be automatic, and its snapshots then yield their space and their
+     * places (fs/store/read/automatic_snapshots.h). */
+    LEVEL_AUTOMATIC_SNAPSHOTS = LEVEL_BEGUN,
+};
+
 enum {
     TREE_SNAPSHOTS_MAX = 1024,
     TREE_SNAPSHOT_NAME_MAX = 100,     /* bytes */
     TREE_SNAPSHOT_TAG_BITS = 14,      /* a tag identifies a snapshot in FUSE node IDs */
-    TREE_SNAPSHOT_KEEP_SAME = 0xffff, /* as the count of a rule: leave the rule as it is */
+    TREE_SNAPSHOT_YIELD_PERCENT = 80, /* of the capacity; automatic snapshots stay below it */
+};
+
+/* In place of the count of a rule. */
+enum {
+    TREE_SNAPSHOT_KEEP_SAME = 0xffff,      /* leave the rule as it is */
+    TREE_SNAPSHOT_KEEP_AUTOMATIC = 0xfffe, /* make it automatic, with the count of such a rule */
+    TREE_SNAPSHOT_KEEP_DEFAULT = 0xfffd,   /* likewise, unless it has ever been set */
 };
 
 /* The rule of the schedule that created a snapshot and will delete it. The numbers are stored. */
@@ -28,6 +43,9 @@ enum tree_snapshot_access {
     TREE_SNAPSHOT_GROUP = 1,
     TREE_SNAPSHOT_ALL = 2,
 };
+
+/* How many snapshots @rule keeps if it is automatic; 0: it cannot be. */
+unsigned tree_snapshot_automatic_count(enum tree_snapshot_rule rule);
 
 /* The words that commands and reports use. */
 const char *tree_snapshot_rule_name(enum tree_snapshot_rule rule);

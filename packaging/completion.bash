@@ -17,7 +17,7 @@ _paxfs_snapshot() {
     -*) words='--state --json' ;;
     *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
-        words='hourly= daily= weekly= monthly='
+        words='hourly= daily= weekly= monthly= automatic off'
         compopt -o nospace 2>/dev/null || true
         ;;
     *:3:access) words='root group all' ;;

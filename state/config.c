@@ -126,6 +126,8 @@ static int parse_line(const struct config_lines *l, struct config *c)
         return parse_flag(l, &c->is_light);
     if (strcmp(l->key, "founding_level") == 0)
         return parse_founding_level(l, c);
+    if (strcmp(l->key, "begins_with_undo") == 0)
+        return parse_flag(l, &c->begins_with_undo);
     if (strcmp(l->key, "pin") == 0)
         return parse_pin(l, c);
     if (strcmp(l->key, "member") != 0)
@@ -297,6 +299,8 @@ int config_write(const char *dir, const struct config *c,
     if (c->founding_level)
         size += (size_t)snprintf(text + size, sizeof text - size, "founding_level=%u\n",
                                  c->founding_level);
+    if (c->begins_with_undo)
+        size += (size_t)snprintf(text + size, sizeof text - size, "begins_with_undo=1\n");
     for (uint32_t i = 0; i < c->member_count; i++)
         size += (size_t)snprintf(text + size, sizeof text - size, "member=%s=%s\n",
                                  c->members[i].name, c->members[i].address);

@@ -72,6 +72,7 @@ struct config {
     uint32_t level; /* that a program must know to open the directory (base/level.h) */
     /* Of the state before slot 1. 0: this host has joined, or an earlier release ran `init`. */
     uint32_t founding_level;
+    bool begins_with_undo; /* `paxfs init` has asked for automatic snapshots */
     uint64_t cluster_id;
     uint64_t node_id;
     char name[MEMBER_NAME_MAX + 1];

@@ -63,9 +63,10 @@ const struct setting setting_table[SETTINGS_COUNT] = {
         .meaning = "on or off: write-behind; see paxfs help ahead",
         .is_replicated = true},
     [SETTING_SNAPSHOT_SCHEDULE] = {
-        "snapshot-schedule", "off", "rules such as hourly=24,daily=7,weekly=4,monthly=12, off",
-        .meaning = "off, or how many hourly, daily, weekly and monthly snapshots\n"
-                   "to keep, as in hourly=24,daily=7; other rules are turned off",
+        "snapshot-schedule", "off", "rules such as hourly=24,daily=7,weekly=4,monthly=12, automatic, off",
+        .meaning = "off, automatic (as after paxfs init), or how many hourly,\n"
+                   "daily, weekly and monthly snapshots to keep, as in\n"
+                   "hourly=24,daily=7; other rules are turned off",
         .is_replicated = true},
     [SETTING_SNAPSHOT_ACCESS] = {
         "snapshot-access", "root", "root, group:GROUP, all",

@@ -1,5 +1,5 @@
 """One of the clusters that bench/beside compares, with its settings and files."""
-import ctypes, itertools, os, subprocess, time
+import ctypes, itertools, json, os, subprocess, time
 from pathlib import Path
 
 from .hosts import HOSTS
@@ -37,6 +37,7 @@ class Variant:
         self.hosts = [*self.cluster.clients(), retry(self.cluster.leader)]
         self.tops = [f"{self.cluster.mount(host)}/work" for host in self.hosts]
         self.top = self.tops[0]
+        self.turn_off_automatic_snapshots()
         self.fill()
         self.clocks = [processor_clock(self.cluster.server_pids(host)[-1]) for host in HOSTS]
 
@@ -58,6 +59,13 @@ class Variant:
         while self.snapshots_made < self.snapshots:
             self.next_snapshot()
             write_file(f"{self.top}/read/{self.snapshots_made % FILES}", PAGE)
+
+    def turn_off_automatic_snapshots(self) -> None:
+        """Only the setting `snapshots` may distinguish the variants."""
+        host = self.hosts[0]
+        self.cluster.command(host, "snapshot", "schedule", "hourly=0", "daily=0")
+        for entry in json.loads(self.cluster.command(host, "snapshot", "list", "--json"))["snapshots"]:
+            self.cluster.command(host, "snapshot", "delete", entry["name"])
 
     def next_snapshot(self) -> None:
         self.cluster.command(self.hosts[0], "snapshot", "create", f"s{self.snapshots_made}")

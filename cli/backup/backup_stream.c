@@ -12,6 +12,7 @@
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/progress.h"
+#include "cli/snapshot/client.h"
 
 enum {
     STATUS_MS = 5000,
@@ -101,13 +102,20 @@ static int fetch(const struct backup_source *from, const struct buffer *params, 
     return d.rc < 0 ? d.rc : rc < 0 ? -EIO : 0;
 }
 
+static int fetch_snapshot(const struct backup_source *from, int to, const char *where,
+                          struct admin_response *response)
+{
+    if ((from->since && snapshot_client_make_ordinary(from->state_dir, from->since) < 0) ||
+        snapshot_client_make_ordinary(from->state_dir, from->snapshot) < 0)
+        return -EIO;
+    return fetch(from, &from->params, to, where, response);
+}
+
 /* If the daemon may assume that its file data is intact, it saves one pass over that data. The
  * output is then useless if a chunk turns out to be corrupt, so only a file allows this. */
-int backup_stream(const struct backup_source *from, int to, const char *where,
-                  struct admin_response *response)
+static int fetch_store(const struct backup_source *from, int to, const char *where,
+                       struct admin_response *response)
 {
-    if (from->snapshot)
-        return fetch(from, &from->params, to, where, response);
     struct buffer params = {};
     pack_map(&params, 1);
     pack_key_bool(&params, "can_repeat", to != STDOUT_FILENO);
@@ -121,5 +129,17 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
     rc = -errno;
     complain("backup: cannot write %s: %s; check the destination, then try again", where,
              strerror(-rc));
+    return rc;
+}
+
+int backup_stream(const struct backup_source *from, int to, const char *where,
+                  struct admin_response *response)
+{
+    if (from->snapshot)
+        return fetch_snapshot(from, to, where, response);
+    const int rc = fetch_store(from, to, where, response);
+    if (rc == 0 && admin_get_bool(&response->result, "has_automatic_snapshots", false))
+        complain("backup: note: this backup includes deleted data, which the automatic snapshots "
+                 "keep for up to a week; to omit it, use --snapshot or paxfs backup run");
     return rc;
 }

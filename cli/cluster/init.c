@@ -20,6 +20,7 @@
 #include "cli/common/naming.h"
 #include "base/linux/mountinfo.h"
 #include "cli/common/starting.h"
+#include "fs/tree_snapshot.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/holder/displaced.h"
 #include "rpc/render/render.h"
@@ -340,10 +341,18 @@ static int invite_others(void)
     return rc;
 }
 
-static void suggest_snapshots(const char *state, bool is_new)
+static void suggest_snapshots(const char *state, const struct config *c, bool is_new)
 {
     struct admin_response status;
     bool lacks_undo = is_new;
+    if (is_new && c->begins_with_undo) {
+        advice_print(stdout,
+                     "automatic snapshots can undo a deletion: deleted data stays for up to a "
+                     "week, unless its space is needed. Root can read it, as can the users that "
+                     "paxfs snapshot access admits. To turn this off, run on one host: %s",
+                     COMMAND("snapshot schedule off"));
+        return;
+    }
     if (!is_new && daemon_status(state, &status) == 0) {
         lacks_undo = render_lacks_undo(&status.result);
         admin_response_deinit(&status);
@@ -367,7 +376,7 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
         printf("\non a host that is also behind address translation, add: --advertise ADDR\n");
     printf("\nnext, on every host, including this one:\n\n"
            "  paxfs mount /srv/shared --update-fstab\n\n");
-    suggest_snapshots(a->state, is_new);
+    suggest_snapshots(a->state, c, is_new);
     fflush(stdout);
     report_quorum(HOST_STATE_DIR, is_new ? 0 : CONNECTS_MS);
     return asking_report_exclusion(HOST_STATE_DIR) ? -EPERM : 0;
@@ -471,7 +480,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (a->starts)
         return;
     advice_set_state(state);
-    suggest_snapshots(state, !is_begun);
+    suggest_snapshots(state, c, !is_begun);
     host_suggest_mount(state);
 }
 
@@ -532,6 +541,8 @@ static int make(const struct arguments *a, const struct config *former, struct c
         rc = find_key(a, &c->keys.shared, error, sizeof(error));
     if (rc == 0 && a->durable)
         c->durable = choice_parse(a->durable);
+    c->begins_with_undo =
+        *goes_on ? former->begins_with_undo : level_known() >= LEVEL_AUTOMATIC_SNAPSHOTS;
     if (rc == 0 && !*goes_on)
         rc = config_init(a->state, c, error, sizeof(error));
     if (rc < 0)
@@ -617,7 +628,7 @@ static int confirm_member(const struct arguments *a, const struct config *c)
                  c->name, c->has_joined ? "joined" : "created", c->listen, a->state,
                  is_stopped ? "its daemon was started" : "nothing was changed");
     warn_of_other_address(a->cluster, c);
-    suggest_snapshots(a->state, false);
+    suggest_snapshots(a->state, c, false);
     return check_durable(a) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 

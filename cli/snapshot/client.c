@@ -137,6 +137,27 @@ int snapshot_client_find_slot(const char *state_dir, const char *name, uint64_t 
     return 0;
 }
 
+/* The parts of this host's status that concern automatic snapshots. All 0 without a reply. */
+struct local_view {
+    uint64_t level, automatic_count;
+    bool has_quorum;
+};
+
+static struct local_view read_local_view(const char *state_dir)
+{
+    struct admin_response status;
+    if (admin_ask(state_dir, "status", nullptr, -1, ADMIN_REPEAT, &status) != 0)
+        return (struct local_view){};
+    const msgpack_object *membership = admin_get(&status.result, "membership");
+    const struct local_view view = {
+        .level = admin_get_u64(membership, "level", 0),
+        .automatic_count =
+            admin_get_u64(admin_get(&status.result, "snapshots"), "automatic_count", 0),
+        .has_quorum = admin_get_bool(membership, "has_quorum", false)};
+    admin_response_deinit(&status);
+    return view;
+}
+
 /* ---- changing ---- */
 
 /* The caller adds @pairs more parameters. */
@@ -284,6 +305,44 @@ int snapshot_client_keep(const char *state_dir, const char *name)
     return rc == ENOENT ? fail_missing(name) : fail(rc, true);
 }
 
+/* The name of a scheduled snapshot begins with that of its rule. */
+static bool may_be_automatic(const char *name)
+{
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        const char *prefix = tree_snapshot_rule_name(rule);
+        if (tree_snapshot_automatic_count(rule) > 0 && strncmp(name, prefix, strlen(prefix)) == 0)
+            return true;
+    }
+    return false;
+}
+
+int snapshot_client_make_ordinary(const char *state_dir, const char *name)
+{
+    struct admin_response list;
+    if (!may_be_automatic(name))
+        return 0;
+    const struct local_view view = read_local_view(state_dir);
+    if (view.automatic_count == 0 || !view.has_quorum)
+        return 0;
+    if (snapshot_client_list(state_dir, &list) < 0)
+        return -1;
+    const msgpack_object *entry = lookup(&list, name);
+    const uint64_t slot =
+        entry && admin_get_bool(entry, "automatic", false) ? admin_get_u64(entry, "slot", 0) : 0;
+    admin_response_deinit(&list);
+    if (slot == 0)
+        return 0;
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_KEEP, 2);
+    pack_key_u64(&c.params, "slot", slot);
+    pack_key_text(&c.params, "name", name);
+    const int rc = change(&c, nullptr);
+    if (rc == 0)
+        complain("note: snapshot %s no longer yields its space; it stays until the schedule "
+                 "replaces it, or you delete it",
+                 name);
+    return rc == ENOENT ? fail_missing(name) : fail(rc, true);
+}
+
 int snapshot_client_backed_up(const char *state_dir, const char *name)
 {
     if (!tree_snapshot_is_name(name, strlen(name)))
@@ -306,9 +365,15 @@ int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNA
     *verdict = c.verdict;
     if (rc != EOVERFLOW)
         return fail(rc, true);
-    complain("snapshot: the schedule would keep more than the limit of %d snapshots; use lower "
-             "counts",
-             TREE_SNAPSHOTS_MAX);
+    const bool wants_automatic = keep[TREE_SNAPSHOT_HOURLY] == TREE_SNAPSHOT_KEEP_AUTOMATIC ||
+                                 keep[TREE_SNAPSHOT_DAILY] == TREE_SNAPSHOT_KEEP_AUTOMATIC;
+    if (wants_automatic && read_local_view(state_dir).level < LEVEL_AUTOMATIC_SNAPSHOTS)
+        complain("snapshot: automatic snapshots need feature level %d; upgrade all hosts, see %s",
+                 LEVEL_AUTOMATIC_SNAPSHOTS, COMMAND("upgrade"));
+    else
+        complain("snapshot: the schedule would keep more than the limit of %d snapshots; use "
+                 "lower counts",
+                 TREE_SNAPSHOTS_MAX);
     return -1;
 }
 

@@ -42,9 +42,12 @@ int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slo
 /* Also returns, without a message, the positive errors of FS_JOB. */
 int snapshot_client_job(const char *state_dir, enum job_step step, const struct job *job);
 int snapshot_client_keep(const char *state_dir, const char *name);
+/* Keeps the snapshot @name, if it exists, from yielding its space. Does nothing for a user who
+ * cannot reach the daemon, or on a host without a quorum. */
+int snapshot_client_make_ordinary(const char *state_dir, const char *name);
 /* Records that @name has a good backup. */
 int snapshot_client_backed_up(const char *state_dir, const char *name);
-/* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
+/* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_*. */
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES],
                              enum fs_set_verdict *verdict);
 int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid,

@@ -23,18 +23,22 @@ static void print_list(FILE *out, const msgpack_object *list)
         return;
     }
     int width = (int)strlen("NAME");
+    const int rule_width = admin_get_u64(list, "automatic_count", 0) ? (int)strlen("automatic") : 7;
     for (uint32_t i = 0; i < all->size; i++) {
         int length = (int)strlen(admin_get_text(&all->ptr[i], "name", name, sizeof name, ""));
         width = length > width ? length : width;
     }
-    fprintf(out, "%-*s  %-23s  %10s  %-7s  %s\n", width, "NAME", "TIME", "SLOT", "RULE",
+    fprintf(out, "%-*s  %-23s  %10s  %-*s  %s\n", width, "NAME", "TIME", "SLOT", rule_width, "RULE",
             "FREED WITH OLDER");
     for (uint32_t i = 0; i < all->size; i++) {
         const msgpack_object *t = &all->ptr[i];
-        fprintf(out, "%-*s  %-23s  %10" PRIu64 "  %-7s  %16s\n", width,
+        fprintf(out, "%-*s  %-23s  %10" PRIu64 "  %-*s  %16s\n", width,
                 admin_get_text(t, "name", name, sizeof name, ""),
                 units_time(admin_get_u64(t, "time_s", 0), time), admin_get_u64(t, "slot", 0),
-                admin_get_text(t, "rule", rule, sizeof rule, ""),
+                rule_width,
+                admin_get_bool(t, "automatic", false)
+                    ? "automatic"
+                    : admin_get_text(t, "rule", rule, sizeof rule, ""),
                 units_bytes(admin_get_u64(t, "freed_with_older_bytes", 0), size));
     }
 }

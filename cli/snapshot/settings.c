@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/text/advice.h"
 #include "base/text/arguments.h"
 #include "base/text/complain.h"
 #include "cli/common/print.h"
@@ -25,6 +26,10 @@ static bool read_number(const char *text, uint64_t most, uint64_t *number)
 
 static bool parse_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
+    if (strcmp(text, "automatic") == 0) {
+        keep[TREE_SNAPSHOT_HOURLY] = keep[TREE_SNAPSHOT_DAILY] = TREE_SNAPSHOT_KEEP_AUTOMATIC;
+        return true;
+    }
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
         const char *name = tree_snapshot_rule_name(rule);
         size_t size = strlen(name);
@@ -55,42 +60,83 @@ static int read_rule(const char *text, bool is_whole, uint64_t keep[TREE_SNAPSHO
     if (parse_rules(text, is_whole, keep))
         return 0;
     complain("snapshot: the rule '%s' is invalid; use hourly, daily, weekly or monthly with a "
-             "count from 0 to %d, as in daily=14",
+             "count from 0 to %d, as in daily=14; or automatic, or off",
              text, TREE_SNAPSHOTS_MAX);
     return -1;
 }
 
-/* @is_changed is NULL for a query. */
-static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], const bool *is_changed,
-                          bool as_json)
+unsigned snapshot_automatic_rules(const msgpack_object *snapshots)
 {
-    struct buffer b = {0};
+    const msgpack_object_array *names = admin_get_array(snapshots, "automatic_rules");
+    unsigned rules = 0;
+    for (const msgpack_object *given = names->ptr; given < names->ptr + names->size; given++)
+        for (enum tree_snapshot_rule r = TREE_SNAPSHOT_HOURLY; r < TREE_SNAPSHOT_RULES; r++) {
+            const char *name = tree_snapshot_rule_name(r);
+            if (given->type == MSGPACK_OBJECT_STR && given->via.str.size == strlen(name) &&
+                memcmp(given->via.str.ptr, name, strlen(name)) == 0)
+                rules |= 1U << r;
+        }
+    return rules;
+}
+
+struct schedule {
+    uint64_t keep[TREE_SNAPSHOT_RULES];
+    unsigned automatic_rules;
+    uint64_t automatic_count; /* of the snapshots */
+};
+
+/* @is_changed is nullptr for a query. */
+static int print_schedule_as_json(const struct schedule *s, const bool *is_changed)
+{
+    struct buffer b = {};
+    size_t map = pack_begin(&b, NULL);
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        pack_key_u64(&b, tree_snapshot_rule_name(rule), s->keep[rule]);
+    if (s->automatic_rules) {
+        size_t array = pack_begin(&b, "automatic_rules");
+        for (enum tree_snapshot_rule r = TREE_SNAPSHOT_HOURLY; r < TREE_SNAPSHOT_RULES; r++)
+            if (s->automatic_rules >> r & 1)
+                pack_text(&b, tree_snapshot_rule_name(r));
+        pack_end_array(&b, array);
+    }
+    if (is_changed)
+        pack_key_bool(&b, "changed", *is_changed);
+    pack_end_map(&b, map);
+    return print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
+}
+
+static int print_schedule(const struct schedule *s, const bool *is_changed, bool as_json)
+{
     if (as_json)
-        pack_map(&b, TREE_SNAPSHOT_RULES - 1 + (is_changed != NULL));
+        return print_schedule_as_json(s, is_changed);
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
         const char *name = tree_snapshot_rule_name(rule);
-        if (as_json)
-            pack_key_u64(&b, name, keep[rule]);
-        else if (keep[rule] > 0)
-            printf("%-8s keeps %" PRIu64 "\n", name, keep[rule]);
+        if (s->keep[rule] > 0)
+            printf("%-8s keeps %" PRIu64 "%s\n", name, s->keep[rule],
+                   s->automatic_rules >> rule & 1 ? ", automatic" : "");
         else
             printf("%-8s off\n", name);
     }
-    if (is_changed && as_json)
-        pack_key_bool(&b, "changed", *is_changed);
-    else if (is_changed)
+    if (s->automatic_count > 0 && !s->automatic_rules)
+        advice_print(stdout,
+                     "the existing automatic snapshots keep deleted data until they expire; to "
+                     "delete them sooner, see %s",
+                     COMMAND("snapshot list"));
+    if (is_changed)
         print_if_unchanged(*is_changed);
-    return as_json && print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
+    return EXIT_FINE;
 }
 
-static int fetch_schedule(const char *state_dir, uint64_t keep[TREE_SNAPSHOT_RULES])
+static int fetch_schedule(const char *state_dir, struct schedule *s)
 {
     struct admin_response list;
     if (snapshot_client_list(state_dir, &list) < 0)
         return -1;
     const msgpack_object *schedule = admin_get(&list.result, "schedule");
+    *s = (struct schedule){.automatic_rules = snapshot_automatic_rules(&list.result),
+                           .automatic_count = admin_get_u64(&list.result, "automatic_count", 0)};
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
-        keep[rule] = admin_get_u64(schedule, tree_snapshot_rule_name(rule), 0);
+        s->keep[rule] = admin_get_u64(schedule, tree_snapshot_rule_name(rule), 0);
     admin_response_deinit(&list);
     return 0;
 }
@@ -98,7 +144,8 @@ static int fetch_schedule(const char *state_dir, uint64_t keep[TREE_SNAPSHOT_RUL
 int snapshot_schedule(int argc, char **argv)
 {
     struct snapshot_options o;
-    uint64_t wanted[TREE_SNAPSHOT_RULES], keep[TREE_SNAPSHOT_RULES] = {0};
+    struct schedule previous, now;
+    uint64_t wanted[TREE_SNAPSHOT_RULES];
     snapshot_read_options(argc, argv, 0, INT_MAX, NULL, &o);
     for (int rule = 0; rule < TREE_SNAPSHOT_RULES; rule++)
         wanted[rule] = TREE_SNAPSHOT_KEEP_SAME;
@@ -106,26 +153,26 @@ int snapshot_schedule(int argc, char **argv)
         if (read_rule(argv[i], argc - optind == 1, wanted) < 0)
             return EXIT_FAILED;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
-    if (fetch_schedule(o.state_dir, keep) < 0)
+    if (fetch_schedule(o.state_dir, &previous) < 0)
         return EXIT_FAILED;
     if (optind == argc)
-        return print_report("snapshot schedule", print_schedule(keep, NULL, o.as_json));
-    uint64_t now[TREE_SNAPSHOT_RULES] = {0};
+        return print_report("snapshot schedule", print_schedule(&previous, NULL, o.as_json));
     enum fs_set_verdict verdict;
     if (snapshot_client_schedule(o.state_dir, wanted, &verdict) < 0 ||
-        fetch_schedule(o.state_dir, now) < 0)
+        fetch_schedule(o.state_dir, &now) < 0)
         return EXIT_FAILED;
-    bool is_changed = changed_or(verdict, memcmp(keep, now, sizeof now) != 0);
-    return print_schedule(now, &is_changed, o.as_json);
+    bool is_changed = changed_or(verdict, memcmp(previous.keep, now.keep, sizeof now.keep) != 0);
+    return print_schedule(&now, &is_changed, o.as_json);
 }
 
 int snapshot_set_schedule(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
-    uint64_t wanted[TREE_SNAPSHOT_RULES] = {0}, previous[TREE_SNAPSHOT_RULES];
+    uint64_t wanted[TREE_SNAPSHOT_RULES] = {0};
+    struct schedule previous;
     if (!parse_rules(value, true, wanted))
         return -EINVAL;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
-    if (fetch_schedule(state_dir, previous) < 0 ||
+    if (fetch_schedule(state_dir, &previous) < 0 ||
         snapshot_client_schedule(state_dir, wanted, verdict) < 0)
         return -EIO;
     return 0;

@@ -27,7 +27,9 @@ const char snapshot_usage[] =
     "All but abandon accept --json, and all forms without PATH accept --state DIR|MNT.\n"
     "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
     "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
-    "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";
+    "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n"
+    "The word off turns all rules off. The word automatic sets those of a new cluster: 24 hourly\n"
+    "and 7 daily snapshots, which are deleted early when their space is needed.\n";
 
 void snapshot_read_options(int argc, char **argv, int least, int most, bool *is_dry_run,
                            struct snapshot_options *o)

@@ -2,8 +2,8 @@
 
 #include <sys/param.h>
 
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/sharing/restore_reserve.h"
-#include "fs/store/tree_snapshots.h"
 #include "migrate/old_rules.h"
 #include "migrate/store/old_space.h"
 
@@ -48,12 +48,19 @@ int apply_with_reserve(struct apply *a, int (*perform)(struct apply *a))
         int rc = perform(a);
         return rc ? rc : old_space_convert(s);
     }
-    uint64_t newest = s->snapshots->totals.newest;
-    bool can_spend = newest && s->meta.capacity && can_be_part_of_restore(a->c);
+    const struct tree_snapshot_totals *totals = &s->snapshots->totals;
+    const uint64_t newest = totals->newest, ordinary = ordinary_snapshot_count(totals);
+    bool can_spend = ordinary && s->meta.capacity && can_be_part_of_restore(a->c);
     int rc = can_spend ? perform_with_reserve(a, perform) : perform(a);
-    if (rc == 0 && s->snapshots->totals.newest > newest)
+    if (rc)
+        return rc;
+    if (totals->newest > newest && !s->snapshots->newest.is_automatic)
         return restore_reserve_renew(s);
-    if (rc == 0 && newest && s->snapshots->totals.count == 0)
+    if (ordinary_snapshot_count(totals) > ordinary) { /* it may have more files than remain */
+        rc = restore_reserve_release(s, UINT64_MAX);
+        return rc ? rc : restore_reserve_begin(s);
+    }
+    if (ordinary && ordinary_snapshot_count(totals) == 0)
         return restore_reserve_release(s, UINT64_MAX);
-    return rc;
+    return 0;
 }

@@ -2,14 +2,20 @@
  *
  * FS_SNAPSHOT recalls no claim. A write-behind call returns only when its slot and all earlier ones
  * are fixed, so a command that is submitted afterwards gets a later slot. */
+#include "fs/apply/apply_snapshot.h"
+
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/apply/apply_space.h"
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/orphans/holds.h"
 #include "fs/store/read/job_record.h"
+#include "fs/store/shared_chunks.h"
+#include "fs/store/space.h"
 #include "fs/store/versions.h"
 
 /* ENOENT: there is none, or the name has passed to another snapshot than that of the command. */
@@ -25,12 +31,42 @@ static int find(struct apply *a, struct tree_snapshot *t)
 
 static int delete_snapshot(struct store *s, struct tree_snapshot *t)
 {
+    struct tree_snapshot_totals *totals = &s->snapshots->totals;
     int rc = tree_snapshot_delete(s, t);
-    return rc ? rc : holds_on_snapshot_deleted(s, tree_snapshot_slot(t));
+    if (rc)
+        return rc;
+    if (t->is_automatic && totals->automatic.count == 0) {
+        uint64_t needed = totals->count ? totals->automatic.ordinary_reserve : 0;
+        versions_set_reserve(s, MIN(totals->reserve, needed));
+        totals->automatic.ordinary_reserve = 0;
+    }
+    return holds_on_snapshot_deleted(s, tree_snapshot_slot(t));
 }
 
-/* Counts the snapshots that a new one of @rule expires, and with @deletes, deletes them. One that
- * is in use stays until the rule's next snapshot. */
+/* The space that a snapshot holds is the most that its sweep can free. */
+int apply_snapshot_yield(struct store *s, uint64_t target, uint64_t last_slot)
+{
+    struct tree_snapshot t = {};
+    int rc = tree_snapshots_flush(s);
+    for (uint64_t space = s->meta.space, shared = 0; rc == 0 && space > target;
+         space -= MIN(space, t.held + shared)) {
+        rc = automatic_snapshot_after(s, s->txn, tree_snapshot_slot(&t), &t);
+        if (rc || tree_snapshot_slot(&t) > last_slot)
+            break;
+        rc = shared_chunks_held(s, s->txn, tree_snapshot_slot(&t), &shared);
+        if (rc == 0)
+            rc = delete_snapshot(s, &t);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static bool is_automatic(const struct tree_snapshot_totals *totals, enum tree_snapshot_rule rule)
+{
+    return totals->automatic.rules >> rule & 1;
+}
+
+/* Counts the snapshots that a new one of @rule expires, and with @deletes, deletes them. An
+ * ordinary one that is in use stays until the rule's next snapshot. */
 static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool deletes,
                            uint64_t *count)
 {
@@ -42,7 +78,7 @@ static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool d
     *count = 0;
     while (rc == 0 && (rc = tree_snapshot_before(s, s->txn, tree_snapshot_slot(&t), &t)) == 0) {
         if (t.rule != rule || ++position <= s->snapshots->totals.keep[rule] ||
-            job_record_pins(&jobs, tree_snapshot_slot(&t), a->time_ns))
+            (!t.is_automatic && job_record_pins(&jobs, tree_snapshot_slot(&t), a->time_ns)))
             continue;
         ++*count;
         if (deletes)
@@ -55,7 +91,7 @@ static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool d
 static int check_count(struct apply *a, enum tree_snapshot_rule rule)
 {
     const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
-    if (totals->count < TREE_SNAPSHOTS_MAX)
+    if (ordinary_snapshot_count(totals) < TREE_SNAPSHOTS_MAX)
         return 0;
     if (rule == TREE_SNAPSHOT_MANUAL)
         return EOVERFLOW;
@@ -81,7 +117,34 @@ static int check_snapshot(struct apply *a, uint64_t reserve)
     rc = check_count(a, rule);
     if (rc)
         return rc;
-    return apply_check_space(a, reserve > totals->reserve ? reserve - totals->reserve : 0);
+    const uint64_t growth = reserve > totals->reserve ? reserve - totals->reserve : 0;
+    if (is_automatic(totals, rule)) /* nothing is reclaimed for it */
+        return space_fits(a->s->meta.space, a->s->meta.capacity, growth) ? 0 : ENOSPC;
+    return apply_check_space(a, growth);
+}
+
+/* The oldest automatic snapshot yields its place in a full table. */
+static int make_place(struct store *s)
+{
+    struct tree_snapshot t;
+    if (s->snapshots->totals.count < TREE_SNAPSHOTS_MAX)
+        return 0;
+    int rc = automatic_snapshot_after(s, s->txn, 0, &t);
+    return rc ? rc : delete_snapshot(s, &t);
+}
+
+/* Sets the reserve for @t, which has just been added. */
+static void set_reserve(struct store *s, const struct tree_snapshot *t, uint64_t reserve)
+{
+    struct tree_snapshot_totals *totals = &s->snapshots->totals;
+    uint64_t *ordinary = &totals->automatic.ordinary_reserve;
+    if (t->is_automatic && totals->automatic.count == 1)
+        *ordinary = totals->reserve;
+    else if (t->is_automatic)
+        *ordinary = MIN(*ordinary, totals->reserve);
+    else if (totals->automatic.count > 0)
+        *ordinary = reserve;
+    versions_set_reserve(s, reserve);
 }
 
 int apply_snapshot(struct apply *a)
@@ -92,16 +155,19 @@ int apply_snapshot(struct apply *a)
     if (rc)
         return rc;
     struct tree_snapshot t = {.time_ns = a->time_ns, .rule = (enum tree_snapshot_rule)a->c->flags};
+    t.is_automatic = is_automatic(&s->snapshots->totals, t.rule);
     memcpy(t.name, a->c->name, a->c->name_size);
     if (t.rule != TREE_SNAPSHOT_MANUAL) {
         s->snapshots->totals.period[t.rule] = a->c->number;
         rc = apply_retention(a, t.rule, true, &count);
     }
+    if (rc == 0)
+        rc = make_place(s);
     if (rc == 0) /* versions are made from stored records */
         rc = inode_flush(s);
     if (rc == 0)
         rc = tree_snapshot_add(s, &t);
-    versions_set_reserve(s, reserve);
+    set_reserve(s, &t, reserve);
     a->outcome->offset = a->slot;
     return rc;
 }
@@ -136,7 +202,15 @@ int apply_snapshot_keep(struct apply *a)
     int rc = find(a, &t);
     if (rc)
         return rc;
-    t.rule = TREE_SNAPSHOT_MANUAL;
+    if (t.is_automatic) {
+        struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+        t.is_automatic = false;
+        totals->automatic.count--;
+        totals->automatic.ordinary_reserve = totals->automatic.count ? totals->reserve : 0;
+        a->s->snapshots->is_changed = true;
+    }
+    if (a->c->slot == 0)
+        t.rule = TREE_SNAPSHOT_MANUAL;
     return tree_snapshot_put(a->s, &t);
 }
 
@@ -154,22 +228,41 @@ int apply_snapshot_backed_up(struct apply *a)
     return 0;
 }
 
+/* @count can also be one of TREE_SNAPSHOT_KEEP_*. */
+static void set_rule(struct tree_snapshot_totals *totals, enum tree_snapshot_rule rule,
+                     uint16_t count, uint32_t level)
+{
+    const uint64_t bit = UINT64_C(1) << rule;
+    if (count == TREE_SNAPSHOT_KEEP_SAME ||
+        (count == TREE_SNAPSHOT_KEEP_DEFAULT && (totals->automatic.set_rules & bit)))
+        return;
+    totals->keep[rule] = count;
+    if (level < LEVEL_AUTOMATIC_SNAPSHOTS || tree_snapshot_automatic_count(rule) == 0)
+        return;
+    totals->automatic.set_rules |= bit;
+    totals->automatic.rules &= ~bit;
+    if (count == TREE_SNAPSHOT_KEEP_AUTOMATIC || count == TREE_SNAPSHOT_KEEP_DEFAULT) {
+        totals->automatic.rules |= bit;
+        totals->keep[rule] = tree_snapshot_automatic_count(rule);
+    }
+}
+
 int apply_snapshot_schedule(struct apply *a)
 {
     struct cursor counts = cursor_of(a->c->data, a->c->data_size);
-    uint64_t keep[TREE_SNAPSHOT_RULES] = {0}, sum = 0;
-    for (int rule = TREE_SNAPSHOT_MANUAL + 1; rule < TREE_SNAPSHOT_RULES; rule++) {
-        keep[rule] = cursor_u16(&counts);
-        if (keep[rule] == TREE_SNAPSHOT_KEEP_SAME)
-            keep[rule] = a->s->snapshots->totals.keep[rule];
-        sum += keep[rule];
+    struct tree_snapshot_totals *totals = &a->s->snapshots->totals, wanted = *totals;
+    uint64_t sum = 0;
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        set_rule(&wanted, rule, cursor_u16(&counts), a->s->membership.level);
+        sum += is_automatic(&wanted, rule) ? 0 : wanted.keep[rule];
     }
     if (!cursor_done(&counts))
         return EINVAL;
     if (sum > TREE_SNAPSHOTS_MAX)
         return EOVERFLOW;
-    apply_setting_verdict(a, memcmp(a->s->snapshots->totals.keep, keep, sizeof keep) != 0);
-    memcpy(a->s->snapshots->totals.keep, keep, sizeof keep);
+    apply_setting_verdict(a, memcmp(totals->keep, wanted.keep, sizeof wanted.keep) != 0 ||
+                                 totals->automatic.rules != wanted.automatic.rules);
+    *totals = wanted;
     a->s->snapshots->is_changed = true;
     return 0;
 }

@@ -3,10 +3,14 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "fs/apply/apply_snapshot.h"
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holds.h"
 #include "fs/store/space.h"
-#include "fs/store/tree_snapshots.h"
+
+/* More than the versions that one change can save. */
+constexpr uint64_t VERSIONS_GROWTH_MAX = UINT64_C(4) * COMMAND_SIZE_MAX;
 
 /* Returns true if the usage could fall to @target. */
 static bool is_reachable(const struct store *s, const struct holder_table *t, uint64_t target)
@@ -24,6 +28,18 @@ static int note_counting(struct store *s, bool *is_counting)
     return rc ? rc : garbage_note(s, UNPRICED, UINT64_MAX, is_counting);
 }
 
+/* Whether a change of @growth bytes might fit once the automatic snapshots are gone. It would then
+ * also save fewer versions. */
+static bool might_fit_without_snapshots(const struct store *s, const struct holder_table *t,
+                                        uint64_t limit, uint64_t growth)
+{
+    const struct tree_snapshot_totals *totals = &s->snapshots->totals;
+    if (!automatic_snapshots_remain(totals))
+        return false;
+    const uint64_t most = totals->held + totals->reserve + VERSIONS_GROWTH_MAX;
+    return growth <= VERSIONS_GROWTH_MAX || is_reachable(s, t, limit - growth + most);
+}
+
 static int check(const struct apply *a, uint64_t limit, uint64_t growth)
 {
     struct store *s = a->s;
@@ -33,7 +49,8 @@ static int check(const struct apply *a, uint64_t limit, uint64_t growth)
     if (!holder_table_is_used(s) || growth >= limit)
         return ENOSPC;
     int rc = holder_table_get(s, &t);
-    bool may_fit = rc == 0 && is_reachable(s, &t, limit - growth);
+    bool may_fit = rc == 0 && (is_reachable(s, &t, limit - growth) ||
+                               might_fit_without_snapshots(s, &t, limit, growth));
     if (rc == 0 && !may_fit)
         rc = note_counting(s, &may_fit);
     if (may_fit) {
@@ -57,6 +74,8 @@ int apply_check_free_space(const struct apply *a, uint64_t growth)
 {
     const struct meta *m = &a->s->meta;
     struct holder_table t;
+    if (automatic_snapshots_remain(&a->s->snapshots->totals))
+        return apply_check_space(a, growth);
     int rc = holder_table_get(a->s, &t);
     if (rc)
         return rc;
@@ -83,13 +102,19 @@ static bool awaits_review(const struct store *s, const struct holder_table *t)
     return false;
 }
 
-int apply_reclaim(struct apply *a)
+static int reclaim_snapshots(struct store *s, uint64_t target, uint64_t last_slot)
+{
+    bool is_freeing = false;
+    int rc = note_freeing(s, &is_freeing);
+    return rc || is_freeing ? rc : apply_snapshot_yield(s, target, last_slot);
+}
+
+static int reclaim_files(struct apply *a, uint64_t target, uint64_t with_margin)
 {
     struct store *s = a->s;
     struct holder_table t;
-    const uint64_t target = a->c->size, with_margin = target - MIN(target, a->c->offset);
     int rc = holder_table_get(s, &t);
-    if (rc || s->meta.space <= target || awaits_review(s, &t))
+    if (rc || awaits_review(s, &t))
         return rc;
     bool is_freeing = false;
     while (rc == 0 && s->meta.space > with_margin && s->deletions_left > 0) {
@@ -103,4 +128,15 @@ int apply_reclaim(struct apply *a)
         a->outcome->offset += rc == 0;
     }
     return rc == -ENOENT ? 0 : rc;
+}
+
+int apply_reclaim(struct apply *a)
+{
+    const struct fs_command *c = a->c;
+    const uint64_t with_margin = c->size - MIN(c->size, c->offset);
+    if (a->s->meta.space <= c->size)
+        return 0;
+    if (c->slot || a->s->snapshots->totals.automatic.count > 0)
+        return reclaim_snapshots(a->s, with_margin, c->slot ? c->slot : UINT64_MAX);
+    return reclaim_files(a, c->size, with_margin);
 }

@@ -1,6 +1,7 @@
 /* fs/apply/apply_space.h: the check of the capacity, and the space that is given up for a change.
  *
- * Some data is kept only for as long as no change needs its space: the deleted files of absent
+ * Some data is kept only for as long as no change needs its space. The automatic snapshots
+ * (fs/store/read/automatic_snapshots.h) are given up first, and then the deleted files of absent
  * hosts (fs/store/orphans/holds.h). Such *reclaimable* space is part of meta.space, so the capacity
  * still bounds the store. Programs see it as free:
  *
@@ -10,9 +11,11 @@
  *    then submits FS_RECLAIM (node/space/pending_space.h).
  * 3. The host repeats the change until it succeeds, or is refused without such a usage.
  *
- * A change that can never fit therefore destroys nothing, with one exception. Whether shared data
- * becomes free is known only once its files are freed, so reclaiming continues up to the last of
- * them. The functions return as those of fs/apply/apply.h. */
+ * The leader reclaims the automatic snapshots earlier, so that a change rarely waits for them.
+ *
+ * A change that can never fit destroys no file, with one exception. Whether shared data becomes
+ * free is known only once its files are freed, so reclaiming continues up to the last of them.
+ * The functions return as those of fs/apply/apply.h. */
 #ifndef FS_APPLY_APPLY_SPACE_H
 #define FS_APPLY_APPLY_SPACE_H
 

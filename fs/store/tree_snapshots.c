@@ -11,11 +11,14 @@ enum {
     KEY_SIZE = 1 + 8,
     TOTALS_NUMBERS = sizeof(struct tree_snapshot_totals) / sizeof(uint64_t),
     TOTALS_NUMBERS_MIN = offsetof(struct tree_snapshot_totals, backup_slot) / sizeof(uint64_t),
+    TOTALS_NUMBERS_WITH_BACKUP =
+        offsetof(struct tree_snapshot_totals, automatic) / sizeof(uint64_t),
+    AUTOMATIC_BIT = 0x80, /* in the byte of the rule */
     ENTRY_SIZE_MAX = 1 + 2 * 8 + 4 + 3 + TREE_SNAPSHOT_NAME_MAX + WATERMARK_SIZE_MAX,
     TAGS = 1 << TREE_SNAPSHOT_TAG_BITS,
 };
 
-static_assert(TOTALS_NUMBERS == 22, "the fields of the totals are stored in their order");
+static_assert(TOTALS_NUMBERS == 27, "the fields of the totals are stored in their order");
 
 static MDB_val key_of(uint8_t key[KEY_SIZE], enum history_kind kind, uint64_t number)
 {
@@ -49,7 +52,9 @@ int tree_snapshots_read(const struct store *s, MDB_txn *txn, struct tree_snapsho
     uint64_t numbers[TOTALS_NUMBERS] = {0};
     if (cursor_u8(&c) != FORMAT)
         return -EBADMSG;
-    size_t count = c.left == sizeof numbers ? TOTALS_NUMBERS : TOTALS_NUMBERS_MIN;
+    size_t count = c.left / sizeof(uint64_t);
+    if (count != TOTALS_NUMBERS && count != TOTALS_NUMBERS_WITH_BACKUP)
+        count = TOTALS_NUMBERS_MIN;
     for (size_t i = 0; i < count; i++)
         numbers[i] = cursor_u64(&c);
     memcpy(totals, numbers, sizeof numbers);
@@ -63,7 +68,11 @@ static int put_totals(struct store *s)
     memcpy(numbers, &s->snapshots->totals, sizeof numbers);
     struct writer w = writer_of(value, sizeof value);
     write_u8(&w, FORMAT);
-    size_t count = s->snapshots->totals.backup_slot ? TOTALS_NUMBERS : TOTALS_NUMBERS_MIN;
+    size_t count =
+        s->snapshots->totals.backup_slot ? TOTALS_NUMBERS_WITH_BACKUP : TOTALS_NUMBERS_MIN;
+    for (size_t i = TOTALS_NUMBERS_WITH_BACKUP; i < TOTALS_NUMBERS; i++)
+        if (numbers[i])
+            count = TOTALS_NUMBERS;
     for (size_t i = 0; i < count; i++)
         write_u64(&w, numbers[i]);
     ASSERT(!w.failed);
@@ -83,6 +92,8 @@ static int decode(MDB_val key, MDB_val value, struct tree_snapshot *t)
     t->held = cursor_u64(&c);
     t->tag = cursor_u32(&c);
     uint8_t rule = cursor_u8(&c);
+    t->is_automatic = rule & AUTOMATIC_BIT;
+    rule &= (uint8_t)~AUTOMATIC_BIT;
     t->is_deleted = cursor_u8(&c);
     uint8_t size = cursor_u8(&c);
     const uint8_t *name = cursor_bytes(&c, size);
@@ -103,7 +114,7 @@ int tree_snapshot_put(struct store *s, const struct tree_snapshot *t)
     write_u64(&w, t->time_ns);
     write_u64(&w, t->held);
     write_u32(&w, t->tag);
-    write_u8(&w, (uint8_t)t->rule);
+    write_u8(&w, (uint8_t)(t->rule | (t->is_automatic ? AUTOMATIC_BIT : 0)));
     write_u8(&w, t->is_deleted);
     write_u8(&w, (uint8_t)strlen(t->name));
     write_bytes(&w, t->name, strlen(t->name));
@@ -251,6 +262,7 @@ int tree_snapshot_add(struct store *s, struct tree_snapshot *t)
     take_watermark(s, &t->watermark);
     all->totals.newest = tree_snapshot_slot(t);
     all->totals.count++;
+    all->totals.automatic.count += t->is_automatic;
     all->is_changed = true;
     return tree_snapshot_put(s, t);
 }
@@ -262,6 +274,8 @@ int tree_snapshot_delete(struct store *s, struct tree_snapshot *t)
     t->is_deleted = true;
     all->totals.count--;
     all->totals.deleted++;
+    all->totals.automatic.count -= t->is_automatic;
+    all->totals.automatic.deleted += t->is_automatic;
     all->is_changed = true;
     s->meta.garbage++;
     int rc = tree_snapshot_put(s, t);
@@ -278,6 +292,7 @@ int tree_snapshot_remove(struct store *s, const struct tree_snapshot *t)
 {
     ASSERT(t->is_deleted && s->meta.garbage > 0);
     s->snapshots->totals.deleted--;
+    s->snapshots->totals.automatic.deleted -= t->is_automatic;
     s->snapshots->is_changed = true;
     s->meta.garbage--;
     return remove_record(s, HISTORY_SNAPSHOT, tree_snapshot_slot(t));

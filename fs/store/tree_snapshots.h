@@ -17,6 +17,7 @@ struct tree_snapshot {
     uint64_t held; /* the space of its versions, which no later snapshot needs */
     uint32_t tag;
     enum tree_snapshot_rule rule;
+    bool is_automatic; /* fs/store/read/automatic_snapshots.h */
     bool is_deleted;
     char name[TREE_SNAPSHOT_NAME_MAX + 1];
     struct watermark watermark; /* includes the slot */
@@ -37,6 +38,14 @@ struct tree_snapshot_totals {
     uint64_t keep[TREE_SNAPSHOT_RULES], period[TREE_SNAPSHOT_RULES];
     /* The newest snapshot with a good backup, which may be deleted. Stored only if there is one. */
     uint64_t backup_slot, backup_time_ns;
+    /* From LEVEL_AUTOMATIC_SNAPSHOTS on. Stored only if any of it is set. */
+    struct {
+        uint64_t count, deleted; /* the automatic snapshots among those counted above */
+        /* While `count` is not 0: an upper bound for the reserve of the ordinary snapshots. */
+        uint64_t ordinary_reserve;
+        /* Bit masks of rules: those that are automatic, and those that have ever been set. */
+        uint64_t rules, set_rules;
+    } automatic;
 };
 
 /* The part that the store caches. */

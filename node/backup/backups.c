@@ -19,6 +19,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
 #include "node/backup/data_check.h"
+#include "fs/store/read/automatic_snapshots.h"
 #include "node/host/room.h"
 #include "base/text/advice.h"
 
@@ -49,6 +50,7 @@ struct backup {
     pthread_t thread;
     struct backup_header header;
     uint64_t size, lost_chunks;
+    bool has_automatic_snapshots;
     int rc;
     _Atomic bool is_cancelled, is_done;
 };
@@ -76,6 +78,9 @@ static int run(struct backup *b)
                                        .time_ns = view.meta.time_ns};
     if (b->header.level < store_level(s)) /* it has risen during the check */
         b->header.level = store_level(s);
+    struct tree_snapshot_totals totals;
+    b->has_automatic_snapshots = tree_snapshots_read(view.source.s, view.source.txn, &totals) == 0 &&
+                                 automatic_snapshots_remain(&totals);
     rc = dump_write(&view, b->out, &b->header, &patience, &b->size,
                     is_incomplete ? &b->lost_chunks : NULL);
     view_close(&view);
@@ -131,7 +136,8 @@ static void answer(struct backup *b)
         answer_error(b);
         return;
     }
-    pack_map(&result, 5);
+    pack_map(&result, 6);
+    pack_key_bool(&result, "has_automatic_snapshots", b->has_automatic_snapshots);
     pack_key_bool(&result, "must_repeat", must_repeat);
     pack_key_u64(&result, "lost_chunks", b->lost_chunks);
     pack_text(&result, "slot");

@@ -602,7 +602,10 @@ static void pack_space(struct buffer *b, const struct host *h)
     if (store_look(h->store, &reader) == 0) {
         (void)store_usage(reader, &usage);
         held_by = awaited_members(h, reader);
-        held = bytes_held(h, reader, &held_by) + usage.reclaimable_space;
+        struct holder_table holders;
+        held = bytes_held(h, reader, &held_by);
+        if (holder_table_read(reader->s, reader->txn, &holders) == 0)
+            held += holders.waiting.space;
         store_look_end(reader);
     }
     size_t map = pack_begin(b, "space");

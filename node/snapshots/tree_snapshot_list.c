@@ -3,11 +3,13 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/read/job_record.h"
 
 static void pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
 {
     pack_key_u64(b, "count", totals->count);
+    pack_key_u64(b, "automatic_count", totals->automatic.count);
     pack_key_u64(b, "deleting", totals->deleted);
     pack_key_u64(b, "held_bytes", totals->held);
     pack_key_u64(b, "reserved_bytes", totals->reserve);
@@ -15,6 +17,11 @@ static void pack_totals(struct buffer *b, const struct tree_snapshot_totals *tot
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
         pack_key_u64(b, tree_snapshot_rule_name(rule), totals->keep[rule]);
     pack_end_map(b, schedule);
+    size_t rules = pack_begin(b, "automatic_rules");
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        if (totals->automatic.rules >> rule & 1)
+            pack_text(b, tree_snapshot_rule_name(rule));
+    pack_end_array(b, rules);
     pack_key_text(b, "access",
                   tree_snapshot_access_name((enum tree_snapshot_access)totals->access));
     if (totals->access == TREE_SNAPSHOT_GROUP)
@@ -42,6 +49,7 @@ static int pack_snapshots(struct buffer *b, struct store_reader *reader,
         pack_key_u64(b, "time_s", t.time_ns / NS_PER_S);
         pack_key_u64(b, "slot", tree_snapshot_slot(&t));
         pack_key_text(b, "rule", tree_snapshot_rule_name(t.rule));
+        pack_key_bool(b, "automatic", t.is_automatic);
         pack_key_bool(b, "in_use", job_record_pins(&jobs, tree_snapshot_slot(&t), clock_wall_ns()));
         pack_key_u64(b, "freed_with_older_bytes", freed);
         pack_end_map(b, map);
@@ -70,17 +78,31 @@ int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint
     return rc;
 }
 
-/* Returns 0 or -errno. @newest may be NULL; it is read only if there is a snapshot. */
+struct summary {
+    struct tree_snapshot oldest, newest; /* if there is a snapshot */
+    uint64_t automatic_bytes;
+};
+
+static int read_summary(struct store_reader *reader, uint64_t newest, struct summary *summary)
+{
+    int rc = automatic_snapshots_space(reader->s, reader->txn, &summary->automatic_bytes);
+    if (rc || newest == 0)
+        return rc;
+    rc = store_snapshot_after(reader, 0, &summary->oldest);
+    return rc ? rc : store_snapshot_by_slot(reader, newest, &summary->newest);
+}
+
+/* Returns 0 or -errno. @summary may be nullptr. */
 static int read_local(struct store *store, struct tree_snapshot_totals *totals,
-                      struct tree_snapshot *newest)
+                      struct summary *summary)
 {
     struct store_reader *reader;
     int rc = store_look(store, &reader);
     if (rc < 0)
         return rc;
     rc = store_snapshot_totals(reader, totals);
-    if (rc == 0 && newest && totals->newest)
-        rc = store_snapshot_by_slot(reader, totals->newest, newest);
+    if (rc == 0 && summary)
+        rc = read_summary(reader, totals->newest, summary);
     store_look_end(reader);
     return rc;
 }
@@ -113,15 +135,18 @@ void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_sche
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
         is_failing |= tree_snapshot_schedule_error(schedule, rule) != 0;
     struct tree_snapshot_totals totals;
-    struct tree_snapshot newest = {.time_ns = 0};
-    if (read_local(schedule->host->store, &totals, &newest) < 0)
+    struct summary summary = {};
+    const struct tree_snapshot *newest = &summary.newest;
+    if (read_local(schedule->host->store, &totals, &summary) < 0)
         totals = (struct tree_snapshot_totals){0};
     size_t map = pack_begin(b, "snapshots");
     pack_totals(b, &totals);
     pack_key_bool(b, "schedule_failing", is_failing);
-    bool is_private = newest.rule == TREE_SNAPSHOT_MANUAL && totals.access != TREE_SNAPSHOT_ALL;
-    pack_key_text(b, "newest", totals.newest && !(is_public && is_private) ? newest.name : NULL);
-    pack_key_u64(b, "newest_time_s", totals.newest ? newest.time_ns / NS_PER_S : 0);
+    bool is_private = newest->rule == TREE_SNAPSHOT_MANUAL && totals.access != TREE_SNAPSHOT_ALL;
+    pack_key_text(b, "newest", totals.newest && !(is_public && is_private) ? newest->name : NULL);
+    pack_key_u64(b, "newest_time_s", totals.newest ? newest->time_ns / NS_PER_S : 0);
+    pack_key_u64(b, "oldest_time_s", totals.newest ? summary.oldest.time_ns / NS_PER_S : 0);
+    pack_key_u64(b, "automatic_bytes", summary.automatic_bytes);
     pack_end_map(b, map);
     pack_backup(b, &totals);
 }

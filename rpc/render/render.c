@@ -265,6 +265,15 @@ bool render_lacks_undo(const msgpack_object *status)
            admin_get_u64(admin_get(status, "last_backup"), "slot", 0) == 0;
 }
 
+static void render_undo(FILE *out, const msgpack_object *status)
+{
+    char line[4 * TEXT_ROOM];
+    if (render_lacks_undo(status))
+        render_whole_line(out, "undo", FORMATTED(ADVICE_NO_UNDO "; run %s", ADVICE_SCHEDULE));
+    else if (tree_snapshot_undo(admin_get(status, "snapshots"), line, sizeof line))
+        render_line(out, "undo", line);
+}
+
 static void render_scrub(FILE *out, const msgpack_object *integrity)
 {
     char time[UNITS_TEXT_SIZE], age[TEXT_ROOM], line[2 * TEXT_ROOM];
@@ -360,8 +369,7 @@ void render_status(FILE *out, const msgpack_object *status)
         render_space(out, status);
         render_cache(out, admin_get(status, "cache"));
         render_backup(out, admin_get(status, "last_backup"));
-        if (render_lacks_undo(status))
-            render_whole_line(out, "undo", FORMATTED(ADVICE_NO_UNDO "; run %s", ADVICE_SCHEDULE));
+        render_undo(out, status);
         render_scrub(out, admin_get(status, "integrity"));
         render_restores(out, status);
     }

@@ -1,4 +1,4 @@
-/* rpc/render/tree_snapshot_summary.h: the line about snapshots in `paxfs status`. */
+/* rpc/render/tree_snapshot_summary.h: the lines about snapshots in `paxfs status`. */
 #ifndef RPC_RENDER_TREE_SNAPSHOT_SUMMARY_H
 #define RPC_RENDER_TREE_SNAPSHOT_SUMMARY_H
 
@@ -7,5 +7,7 @@
 /* Formats the status key `snapshots`, which may be NULL. Returns false if there is nothing to
  * report. */
 bool tree_snapshot_summary(const msgpack_object *snapshots, char *out, size_t room);
+/* Likewise, for how far back an undo reaches. */
+bool tree_snapshot_undo(const msgpack_object *snapshots, char *out, size_t room);
 
 #endif

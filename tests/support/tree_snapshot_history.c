@@ -209,7 +209,7 @@ static struct fs_command prelude_command(struct tree_snapshot_history *h)
     set_name(&c, h->snapshots[0].slot && c.op != FS_SNAPSHOT_KEEP ? "s1" : "s0");
     if (c.op == FS_SNAPSHOT && !h->snapshots[0].slot)
         c.flags = TREE_SNAPSHOT_HOURLY;
-    if (c.op == FS_SNAPSHOT_DELETE) /* the slot would be a condition */
+    if (c.op == FS_SNAPSHOT_DELETE || c.op == FS_SNAPSHOT_KEEP) /* the slot would be a condition */
         c.slot = 0;
     if (c.op == FS_WRITE) {
         c.data = memset(h->base.data, (int)h->prelude_left, 5000);

@@ -20,6 +20,7 @@
 #include "base/text/complain.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
+#include "cli/snapshot/client.h"
 #include "cli/snapshot/jobs.h"
 #include "cli/snapshot/restore/in_place.h"
 #include "cli/snapshot/restore/left_behind.h"
@@ -274,6 +275,15 @@ static int print_result(const struct restore *r, bool as_json)
     return print_packed(stdout, &b, print_json);
 }
 
+/* An automatic snapshot could otherwise yield to the restore's own changes. */
+static int keep_source(const struct restore *r)
+{
+    char state_dir[PATH_MAX];
+    if (place_state_dir(&r->source, state_dir) < 0)
+        return -1;
+    return snapshot_client_make_ordinary(state_dir, r->snapshot);
+}
+
 int snapshot_restore(int argc, char **argv)
 {
     const char *to = NULL;
@@ -305,7 +315,9 @@ int snapshot_restore(int argc, char **argv)
     int pin = place_pin_snapshot(&r.source, r.snapshot);
     /* After a failure, the mount may lack the quorum for this lookup. */
     bool is_missing = versions_is_missing(&r.source, r.snapshot);
-    int rc = is_in_place ? in_place_restore(r.snapshot, &r.target, &o) : restore(&r);
+    int rc = pin < 0 || is_missing || o.is_dry_run ? 0 : keep_source(&r);
+    if (rc == 0)
+        rc = is_in_place ? in_place_restore(r.snapshot, &r.target, &o) : restore(&r);
     if (rc == 0 && !is_in_place)
         rc = print_result(&r, o.as_json);
     const bool is_partial = rc == 0 && r.lost.count > 0;

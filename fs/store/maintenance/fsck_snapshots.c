@@ -117,9 +117,11 @@ static void check_table(const struct snapshot_check *k, struct recount *found)
         check_versions(k, &t, found);
         if (t.is_deleted) {
             found->totals.deleted++;
+            found->totals.automatic.deleted += t.is_automatic;
             continue;
         }
         found->totals.count++;
+        found->totals.automatic.count += t.is_automatic;
         found->totals.newest = tree_snapshot_slot(&t);
         check_entry(k, &t);
     }
@@ -263,6 +265,10 @@ void fsck_snapshots(const struct snapshot_check *k)
     k->fsck->snapshots = found.totals.count;
     compare(k, NULL, "count", found.totals.count, recorded.count);
     compare(k, NULL, "deleted snapshots", found.totals.deleted, recorded.deleted);
+    compare(k, nullptr, "automatic snapshots", found.totals.automatic.count,
+            recorded.automatic.count);
+    compare(k, nullptr, "deleted automatic snapshots", found.totals.automatic.deleted,
+            recorded.automatic.deleted);
     compare(k, NULL, "slot of the newest", found.totals.newest, recorded.newest);
     compare(k, NULL, "bytes held", found.totals.held, recorded.held);
     check_record_counts(k, &found);

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/disk_space.h"
 #include "fs/store/acl.h"
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/chunk.h"
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
@@ -506,6 +507,9 @@ int store_usage(struct store_reader *r, struct store_usage *usage)
     int rc = get_meta(r, &meta);
     if (rc == 0)
         rc = holder_table_read(r->s, r->txn, &holders);
+    uint64_t automatic = 0;
+    if (rc == 0)
+        rc = automatic_snapshots_space(r->s, r->txn, &automatic);
     if (rc)
         return rc;
     struct disk_space disk = {0};
@@ -520,7 +524,7 @@ int store_usage(struct store_reader *r, struct store_usage *usage)
         .orphans = meta.orphans,
         .space = meta.space,
         .capacity = meta.capacity,
-        .reclaimable_space = MIN(holders.waiting.space, meta.space),
+        .reclaimable_space = MIN(holders.waiting.space + automatic, meta.space),
         .reclaimable_inodes = holders.waiting.files,
     };
     return 0;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/inode.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/records/chunk_reference.h"
@@ -25,12 +26,12 @@ int store_room(struct store_reader *r, struct store_room *room)
     if (rc)
         return rc;
     uint64_t needed = versions_reserve_in(r->s, r->txn, usage.inodes, totals.saved_chunks);
-    *room =
-        (struct store_room){.limit = usage.capacity ? usage.capacity + reserve : 0,
-                            .used = store_usage_used(&usage),
-                            .snapshot_price = needed > totals.reserve ? needed - totals.reserve : 0,
-                            .snapshot_count = totals.count,
-                            .deleting_count = totals.deleted};
+    const uint64_t reserved = ordinary_snapshots_reserve(&totals);
+    *room = (struct store_room){.limit = usage.capacity ? usage.capacity + reserve : 0,
+                                .used = store_usage_used(&usage),
+                                .snapshot_price = needed > reserved ? needed - reserved : 0,
+                                .snapshot_count = ordinary_snapshot_count(&totals),
+                                .deleting_count = totals.deleted};
     return 0;
 }
 
@@ -97,12 +98,12 @@ int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64
         rc = quota_resolve(r->s, r->txn, inode.quota, &q);
     if (rc == 0)
         rc = tree_snapshots_read(r->s, r->txn, &totals);
-    if (rc == 0 && totals.newest)
-        rc = store_snapshot_by_slot(r, totals.newest, &newest);
+    if (rc == 0 && ordinary_snapshot_count(&totals) > 0)
+        rc = ordinary_snapshot_newest(r->s, r->txn, &newest);
     if (rc)
         return rc;
     *room = (struct store_file_room){.quota = q.id ? q.root : 0,
                                      .is_new = watermark_is_new_id(&newest.watermark, ino),
                                      .next = start};
-    return examine_chunks(r, inode.data, totals.newest, end, room);
+    return examine_chunks(r, inode.data, tree_snapshot_slot(&newest), end, room);
 }

@@ -1,5 +1,6 @@
 /* fs/store/read/room_query.h: the reads from which a restore predicts whether it has enough space.
- * Amounts are prices (fs/store/space.h). Functions return 0 or -errno. */
+ * They ignore the automatic snapshots, which yield. Amounts are prices (fs/store/space.h).
+ * Functions return 0 or -errno. */
 #ifndef FS_ROOM_QUERY_H
 #define FS_ROOM_QUERY_H
 

@@ -51,8 +51,6 @@ def begin(network):
             for host, line in zip(others, lines):
                 check(line.startswith(command.replace("TOKEN", "")), "%s, and not %s" % (line, command))
                 said.append(host.run(line).output)
-        elif "on any one host" in comment:
-            others[0].run(command)
         else:
             check("on all three" in comment, "the README does not say where: %s" % command)
             said += [host.run(command).output for host in network.hosts]

@@ -130,6 +130,11 @@ def the_lack_of_an_undo_is_shown_with_its_remedy(c):
                     for command, code in (("init", 0), ("status --wait 10", 0), ("doctor", None))]
 
         first = advice()
+        if json.loads(host.run("paxfs status --json").output)["membership"]["level"] >= 17: # `init` has turned on automatic snapshots
+            host.run("paxfs snapshot schedule off")
+            for entry in json.loads(host.run("paxfs snapshot list --json").output)["snapshots"]:
+                host.run("paxfs snapshot delete " + entry["name"])
+            first = advice()
         check(first[0] and first == [first[0]] * 3, str(first))
         check(re.search("^ok +undo", host.run("paxfs doctor", expect=None).output, re.M), "it affects the exit code")
         host.run("paxfs snapshot create s")
