@@ -8,6 +8,8 @@
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/help.h"
+#include "cli/volume/purger.h"
+#include "mount-helper/holder/holder.h"
 #include "base/text/complain.h"
 
 static bool is_help(const char *word)
@@ -64,6 +66,8 @@ int main(int argc, char **argv)
         {"quota", command_quota},     {"fence", command_fence},     {"unfence", command_unfence},
     };
 
+    if (argc > 0 && strcmp(argv[0], HOLDER_PURGER_NAME) == 0)
+        return purger_main(argc, argv);
     if (argc < 2) {
         fputs(help_summary, stderr);
         return EXIT_FAILED;

@@ -568,7 +568,7 @@ static const struct method methods[] = {
      .level = LEVEL_FLOOR},
     {"report", .handle = reports_on_request, PART(reports), .runs_on_arbiter = true},
     {"restart", .handle = restart_on_request, PART(restart), .runs_on_arbiter = true},
-    {"restore_room", .handle = restore_room_on_request, PART(host)},
+    {"restore_room", .handle = restore_room_on_request, PART(pending_space)},
     {"setting", .handle = settings_on_request, PART(host), .runs_on_arbiter = true},
     {"snapshot_backup", .handle_fd = on_snapshot_backup, .light_refusal = "backup"},
     {"snapshot_change", .handle = tree_snapshot_on_change, PART(tree_snapshot_requests)},

@@ -78,6 +78,15 @@ enum volume_code volumes_maintain(struct volumes *v, struct volume_error *error)
     return job_run(v, &j, error);
 }
 
+/* It is not `is_change`, because the sync would wait for a creation in the root directory. */
+enum volume_code volumes_yield(struct volumes *v, uint64_t bytes, bool *has_room,
+                               struct volume_error *error)
+{
+    struct volume_job j = {.run = room_run_yield, .frees_space = true, .wanted_bytes = bytes};
+    *has_room = job_run(v, &j, error) == VOLUME_OK && j.has_room;
+    return error->code;
+}
+
 enum volume_code volumes_tidy(struct volumes *v, struct volume_error *error)
 {
     struct volume_job j = {.run = trash_run_tidy, .is_change = true, .frees_space = true};

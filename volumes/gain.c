@@ -23,6 +23,17 @@ int gain_needed(struct volume_job *j, uint64_t *excess, bool *is_held)
     return 0;
 }
 
+bool gain_is_left_to_daemon(struct volume_job *j, uint64_t wanted)
+{
+    struct admin_response response;
+    if (requests_call(j, "restore_room", nullptr, &response) < 0)
+        return true; /* a doubt must not cost a volume */
+    const bool is_left =
+        admin_get_u64(&response.result, "free_before_purge_bytes", UINT64_MAX) < wanted;
+    admin_response_deinit(&response);
+    return is_left;
+}
+
 int gain_of_inode(struct volume_job *j, const struct stat *st, uint64_t enough, uint64_t *freed)
 {
     uint64_t start = 0;

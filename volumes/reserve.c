@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RESERVE ".reserve"
 enum {
     RESERVE_SIZE = 128 * 1024,
     REMOVAL_SIZE = 32 * 1024, /* the part that only reserve_delete() frees */
@@ -20,7 +19,7 @@ static bool is_complete(struct volume_job *j)
 {
     struct stat st;
     uint64_t freed;
-    if (fstatat(j->root, RESERVE, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_size < RESERVE_SIZE)
+    if (fstatat(j->root, RESERVE_FILE, &st, AT_SYMLINK_NOFOLLOW) < 0 || st.st_size < RESERVE_SIZE)
         return false;
     return gain_of_inode(j, &st, RESERVE_SIZE, &freed) < 0 || freed >= RESERVE_SIZE;
 }
@@ -33,14 +32,14 @@ void reserve_fill(struct volume_job *j)
         return;
     char *text = calloc(1, RESERVE_SIZE + 1);
     if (text)
-        (void)directory_write(j->root, RESERVE, memset(text, ' ', RESERVE_SIZE));
+        (void)directory_write(j->root, RESERVE_FILE, memset(text, ' ', RESERVE_SIZE));
     free(text);
 }
 
 bool reserve_shorten(const struct volume_job *j)
 {
     struct stat st;
-    int fd = directory_open_to_write(j->root, RESERVE);
+    int fd = directory_open_to_write(j->root, RESERVE_FILE);
     bool is_shortened = fd >= 0 && fstat(fd, &st) == 0 && st.st_size >= REMOVAL_SIZE + STEP_SIZE &&
                         ftruncate(fd, st.st_size - STEP_SIZE) == 0;
     directory_close(fd);
@@ -49,5 +48,5 @@ bool reserve_shorten(const struct volume_job *j)
 
 bool reserve_delete(const struct volume_job *j)
 {
-    return unlinkat(j->root, RESERVE, 0) == 0;
+    return unlinkat(j->root, RESERVE_FILE, 0) == 0;
 }

@@ -118,14 +118,15 @@ static bool is_being_purged(const struct volume_bin *bin)
            llabs((long long)(clock_wall_ns() / NS_PER_S) - st.st_mtime) < PURGE_S;
 }
 
-/* Unlike statvfs(), fallocate() waits for the space of files that any host has just deleted. In
- * paxfs it only checks, and allocates nothing. Returns 0 or an errno. */
-static int await_space(const struct volume_bin *bin, uint64_t bytes)
+/* Unlike statvfs(), fallocate() waits for the space of files that any host has just deleted. It
+ * asks for more than any filesystem has, so that it takes nothing. Returns 0 or an errno. */
+static int await_space(const struct volume_bin *bin)
 {
+    constexpr off_t bytes = INT64_C(1) << 62;
     int fd = directory_open_to_write(bin->entry.dir, SETTINGS);
-    int error = fd < 0 || fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)bytes) ? errno : 0;
+    int error = fd < 0 || fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes) ? errno : 0;
     directory_close(fd);
-    return error;
+    return error == ENOSPC || error == EDQUOT ? 0 : error;
 }
 
 static int pause_briefly(struct volume_job *j)
@@ -148,11 +149,11 @@ static int purge_for_space(struct volume_job *j, struct volume_bin *bin, void *s
         return 0;
     if (s->is_held)
         return pause_briefly(j);
-    errno = await_space(bin, s->wanted + CHUNK_SIZE); /* the file has up to one chunk */
-    if (errno == 0 || directory_is_gone())
-        return pause_briefly(j);
-    if (errno != ENOSPC && errno != EDQUOT)
+    errno = await_space(bin);
+    if (errno && !directory_is_gone())
         return job_fail_errno(j, "check the free space");
+    if (errno || !is_full(j, &(struct shortage){}))
+        return pause_briefly(j);
     if (gain_needed(j, &excess, &is_held) < 0)
         return -1;
     if (is_held || excess != s->excess || is_being_purged(bin))
@@ -183,7 +184,7 @@ static int make_space(struct volume_job *j)
 int room_maintain(struct volume_job *j)
 {
     struct shortage s;
-    int rc = is_full(j, &s);
+    int rc = is_full(j, &s) && !gain_is_left_to_daemon(j, s.wanted);
     if (rc && job_begin_long(j) < 0)
         return -1;
     for (int i = 0; i < REPEATS_MAX && rc == 1; i++)
@@ -201,6 +202,24 @@ static bool purge_if_still_full(struct volume_job *j)
         if (j->early_purges != before)
             return true;
     return false;
+}
+
+int room_run_yield(struct volume_job *j)
+{
+    struct volume_space space;
+    struct shortage s;
+    if (j->work < 0 || j->trash < 0)
+        return 0;
+    if (job_begin_long(j) < 0 || entry_measure(j, j->root, &space) < 0)
+        return -1;
+    j->available_bytes = space.available_bytes;
+    j->missing_bytes = j->wanted_bytes - MIN(j->wanted_bytes, space.available_bytes);
+    int rc = 1;
+    const unsigned before = j->early_purges;
+    for (int i = 0; i < REPEATS_MAX && rc == 1 && j->early_purges == before; i++)
+        rc = make_space(j);
+    j->has_room = rc == 1 || !is_full(j, &s);
+    return rc < 0 ? -1 : 0;
 }
 
 /* A restore begins with a filesystem snapshot, which does not wait for the space of a purge. */

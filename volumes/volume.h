@@ -139,6 +139,10 @@ enum volume_code volumes_capacity(struct volumes *v, struct volume_space *space,
 /* Deletes expired removed volumes, the remains of killed calls, and stale users. On a full
  * filesystem, also purges the oldest removed volumes. */
 enum volume_code volumes_maintain(struct volumes *v, struct volume_error *error);
+/* Purges the oldest removed volume whose space helps a change that needs @bytes. Sets *@has_room
+ * unless the shortage remains, and no volume can end it. */
+enum volume_code volumes_yield(struct volumes *v, uint64_t bytes, bool *has_room,
+                               struct volume_error *error);
 /* Deletes only expired removed volumes and the remains of killed calls, and visits no volume. */
 enum volume_code volumes_tidy(struct volumes *v, struct volume_error *error);
 /* Gets the time for which removed volumes are kept, after setting it if @set_s is not NULL. */

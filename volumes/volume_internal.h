@@ -11,14 +11,12 @@
 #include <sys/types.h>
 
 #include "fs/tree_snapshot.h"
+#include "fs/volume_layout.h"
 #include "rpc/admin.h"
 #include "volumes/ownership.h"
 #include "volumes/volume.h"
 
-#define VOLUMES_DIR   "volumes"
 #define SNAPSHOTS_DIR ".snapshots"
-#define TRASH_DIR     ".trash"
-#define WORK_DIR      ".work"
 #define DATA_DIR      "data"
 #define USERS_DIR     "users"
 #define SETTINGS      "settings"
@@ -57,6 +55,8 @@ struct volume_job {
     unsigned early_purges;
     uint64_t available_bytes, missing_bytes; /* before a restore that was too large */
     bool is_estimate, ignores_estimate;      /* as in struct volume_restore */
+    uint64_t wanted_bytes;                   /* of room_run_yield() */
+    bool has_room;
     dev_t device;
     int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
     struct volume_thread *thread;
@@ -372,6 +372,9 @@ struct volume_gain {
 /* Gets the amount by which the cluster's usage exceeds its capacity, and whether deleted files are
  * kept for a silent host. */
 int gain_needed(struct volume_job *j, uint64_t *excess, bool *is_held);
+/* Whether the cluster has less than @wanted free, and the daemon purges for the calls that lack it.
+ */
+bool gain_is_left_to_daemon(struct volume_job *j, uint64_t wanted);
 int gain_of_inode(struct volume_job *j, const struct stat *st, uint64_t enough, uint64_t *freed);
 int gain_of_bin(struct volume_job *j, const struct volume_bin *bin, struct volume_gain *gain);
 
@@ -390,6 +393,8 @@ int room_run(struct volume_job *j, int (*run)(struct volume_job *j));
 int room_add_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes);
 /* Makes room for the files of containers, and fills the reserve. */
 int room_maintain(struct volume_job *j);
+/* Purges one volume for a change that needs `wanted_bytes`, and sets `has_room`. */
+int room_run_yield(struct volume_job *j);
 
 /* ---- maintain.c ---- */
 

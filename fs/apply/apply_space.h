@@ -10,6 +10,7 @@
  * 2. The change then waits on its host, which first lets recent deletions free their space, and
  *    then submits FS_RECLAIM (node/space/pending_space.h).
  * 3. The host repeats the change until it succeeds, or is refused without such a usage.
+ * 4. Before the change fails, its host has removed volumes purged (node/space/volume_purge.h).
  *
  * The leader reclaims the automatic snapshots earlier, so that a change rarely waits for them.
  *

@@ -47,13 +47,18 @@ enum holder_message {
     HOLDER_HEALTHY = 'w', /* the takeover succeeded */
     HOLDER_STAY = 'y',    /* from now on, restart a crashed daemon even if no mount is held */
     HOLDER_LEAVE = 'l',   /* the daemon is stopping: cancels HOLDER_STAY */
+    HOLDER_PURGE = 'p',   /* run HOLDER_PURGER_NAME, with the attached descriptor as its stdout */
     HOLDER_NOTIFY =
         't' /* forward a notification to the service manager (mount-helper/holder/manager.h) */
 };
 
 /* Maximum size of a message: one type byte, then NUL-terminated strings. HOLDER_KEEP carries the
  * state directory, the mount point and the mount options, or no strings if they are unchanged;
- * HOLDER_NOTIFY carries the notification. */
+ * HOLDER_NOTIFY carries the notification, and HOLDER_PURGE a number of bytes. */
 #define HOLDER_MESSAGE_MAX 16384
+
+/* Under this name, `paxfs` takes the state directory and that number, and purges a removed volume.
+ * It prints one byte if there may be more space afterwards. */
+#define HOLDER_PURGER_NAME "paxfs-purge"
 
 #endif

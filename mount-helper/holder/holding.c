@@ -208,3 +208,10 @@ void holding_remount(void)
     latest.size = 0; /* a holder that has the arguments but no device mounts again by itself */
     send_type(HOLDER_MOUNT);
 }
+
+void holding_purge(uint64_t bytes, int output)
+{
+    char text[32];
+    int size = snprintf(text, sizeof text, "%c%llu", HOLDER_PURGE, (unsigned long long)bytes);
+    send_message(text, (size_t)size + 1, output);
+}

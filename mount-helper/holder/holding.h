@@ -5,6 +5,7 @@
 #define MOUNT_HELPER_HOLDER_HOLDING_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 /* Returns true unless PAXFS_HOLDER=off, which tests set to observe how a daemon exits. */
 bool holding_is_wanted(void);
@@ -45,6 +46,9 @@ void holding_adopt(int socket);
 void holding_report_healthy(void);
 /* Asks the holder to end the inherited mount, which cannot be resumed, and to mount again. */
 void holding_remount(void);
+/* Asks the holder to purge a removed volume for a change that needs @bytes. @output gets the
+ * result. The holder of an earlier version neither writes to it nor closes it. */
+void holding_purge(uint64_t bytes, int output);
 /* Sends @state to the service manager (mount-helper/holder/manager.h), through the holder if there
  * is one. */
 void holding_notify(const char *state);

@@ -219,6 +219,22 @@ static void remount(struct holder *h)
     }
 }
 
+/* The daemon has given up the privileges that are needed to delete the files of other users. */
+static void purge(const struct holder *h, const char *bytes, int output)
+{
+    char program[4096 + sizeof MOUNT_PROGRAM];
+    find_mount_program(h->command[0], program, sizeof program);
+    log_rotation_follow();
+    if (h->state_dir && output >= 0 && fork() == 0) {
+        pass_descriptor(output, STDOUT_FILENO);
+        close_range(STDERR_FILENO + 1, ~0U, 0);
+        unblock_signals();
+        execlp(program, HOLDER_PURGER_NAME, h->state_dir, bytes, (char *)nullptr);
+        _exit(127);
+    }
+    close_if_open(&output);
+}
+
 /* ---- messages from the daemon ---- */
 
 static void keep(struct holder *h, int device, const char *texts, size_t size)
@@ -276,6 +292,9 @@ static bool receive_message(struct holder *h)
     case HOLDER_LEAVE:
         h->stays = false;
         break;
+    case HOLDER_PURGE:
+        purge(h, bytes + 1, fd);
+        break;
     case HOLDER_NOTIFY:
         forward_notification(h, bytes + 1);
         break;
@@ -285,8 +304,8 @@ static bool receive_message(struct holder *h)
 
 /* ---- restarting the daemon ---- */
 
-/* Reaps the mount commands, and the previous daemons that outlasted reap(). The status of the
- * current daemon is left for reap(). */
+/* Reaps the mount and purge commands, and the previous daemons that outlasted reap(). The status of
+ * the current daemon is left for reap(). */
 static void reap_others(const struct holder *h)
 {
     for (;;) {

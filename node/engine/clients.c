@@ -443,7 +443,8 @@ static void number_anew(struct clients *c, struct numbered *n, struct request **
         end(c, r, error, NULL);
 }
 
-static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outcome *outcome)
+static bool is_to_wait_for_space(struct clients *c, const struct numbered *n,
+                                 const struct fs_outcome *outcome)
 {
     struct request *r = n->request;
     uint64_t now_ns = clock_now_ns();
@@ -454,9 +455,11 @@ static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outco
         return true;
     }
     bool may_fit = outcome->error == ENOSPC || (outcome->error == EDQUOT && outcome->from);
-    if (!may_fit || !r->patient || r->is_last_try ||
-        (r->full_ns && now_ns - r->full_ns > FULL_NS_MAX))
+    bool is_over = r->is_last_try || (r->full_ns && now_ns - r->full_ns > FULL_NS_MAX);
+    if (!may_fit || !r->patient ||
+        (is_over && (outcome->error != ENOSPC || !atomic_load(&c->has_last_resort))))
         return false;
+    r->is_last_try = is_over;
     r->is_over_quota = outcome->error == EDQUOT;
     if (r->full_ns == 0)
         r->full_ns = now_ns;
@@ -468,7 +471,7 @@ static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outco
 static struct request **list_for(struct clients *c, const struct numbered *n,
                                  const struct fs_outcome *outcome)
 {
-    if (is_to_wait_for_space(n, outcome))
+    if (is_to_wait_for_space(c, n, outcome))
         return &c->full;
     if (outcome->error != ERESTART || !(n->request->patient || n->request->awaits_terms))
         return NULL;
@@ -526,9 +529,33 @@ static uint64_t space_for(const struct request *r)
     return r->size + r->size / 4 + SPACE_OF_SMALL;
 }
 
-/* The first that waits for space and is to try again, which takes from @space; or, with @ends, that
- * is not to wait any longer. NULL: none. */
-static struct request *take_full(struct clients *c, uint64_t *space, bool ends)
+static bool may_try_once_more(const struct request *r, uint64_t space)
+{
+    /* A quota's room is not known here. */
+    return !r->is_last_try && (r->is_over_quota || space_for(r) <= space);
+}
+
+/* The first that is not to wait any longer. nullptr: none. */
+static struct request *take_ended(struct clients *c, uint64_t space, bool is_more_to_come)
+{
+    struct request *r;
+    pthread_mutex_lock(&c->lock);
+    DL_FOREACH(c->full, r)
+    {
+        if (r->space_target || (is_more_to_come && !r->is_last_try))
+            continue;
+        if (r->is_over_quota || may_try_once_more(r, space) || !atomic_load(&c->has_last_resort) ||
+            !c->awaits_last_resort(c->last_resort_context, r->fenced))
+            break;
+    }
+    if (r)
+        take_out(r);
+    pthread_mutex_unlock(&c->lock);
+    return r;
+}
+
+/* The first that waits for space and is to try again, which takes from @space. NULL: none. */
+static struct request *take_full(struct clients *c, uint64_t *space)
 {
     struct request *r;
     uint64_t now_ns = clock_now_ns();
@@ -536,17 +563,17 @@ static struct request *take_full(struct clients *c, uint64_t *space, bool ends)
     DL_FOREACH(c->full, r)
     {
         bool is_due = now_ns - r->numbered_ns > FULL_AGAIN_NS && space_for(r) <= *space;
-        if (r->space_target == 0 && (ends || is_due))
+        if (r->space_target == 0 && is_due)
             break;
     }
     if (r) {
         take_out(r);
-        *space -= ends ? 0 : space_for(r);
+        *space -= space_for(r);
     }
-    if (r && !ends && r->is_over_quota) { /* most such attempts fail, and must not starve others */
+    if (r && r->is_over_quota) { /* most such attempts fail, and must not starve others */
         DL_APPEND(c->waiting, r);
         note_list(c, r, &c->waiting);
-    } else if (r && !ends) {
+    } else if (r) {
         wait_again_locked(c, r);
     }
     pthread_mutex_unlock(&c->lock);
@@ -570,14 +597,26 @@ void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come)
 {
     static const struct fs_outcome full = {.error = ENOSPC};
     struct request *r;
-    while (take_full(c, &space, false))
+    while (take_full(c, &space))
         c->wake(c->wake_context);
-    while (!is_more_to_come && (r = take_full(c, &space, true))) {
-        if (r->is_over_quota || space_for(r) <= space) /* a quota's room is not known here */
+    while ((r = take_ended(c, space, is_more_to_come))) {
+        if (may_try_once_more(r, space))
             try_once_more(c, r);
         else
             end(c, r, 0, &full);
     }
+}
+
+void clients_renew_waits(struct clients *c)
+{
+    struct request *r;
+    pthread_mutex_lock(&c->lock);
+    DL_FOREACH(c->full, r)
+    {
+        r->is_last_try = false;
+        r->full_ns = clock_now_ns();
+    }
+    pthread_mutex_unlock(&c->lock);
 }
 
 bool clients_on_usage(struct clients *c, uint64_t space, struct fs_command *reclaim)
@@ -865,6 +904,16 @@ static struct numbered *take_numbered(struct clients *c)
     return n;
 }
 
+static struct request *take_any_full(struct clients *c)
+{
+    pthread_mutex_lock(&c->lock);
+    struct request *r = c->full;
+    if (r)
+        take_out(r);
+    pthread_mutex_unlock(&c->lock);
+    return r;
+}
+
 void clients_fail(struct clients *c, int error)
 {
     pthread_mutex_lock(&c->lock);
@@ -875,8 +924,7 @@ void clients_fail(struct clients *c, int error)
     pthread_mutex_unlock(&c->lock);
     pthread_cond_broadcast(&c->room);
     struct request *r;
-    uint64_t space = 0;
-    while ((r = take_full(c, &space, true)))
+    while ((r = take_any_full(c)))
         end(c, r, error, NULL);
     clients_on_terms(c, &(struct claims){.count = 0});
     while ((r = take_waiting(c, true)))

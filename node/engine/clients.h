@@ -51,6 +51,11 @@ struct clients {
     _Atomic bool refused; /* the cluster knows a later life of this node: a copy of its directory */
     void (*wake)(void *context);
     void *wake_context;
+    /* While `has_last_resort` is set, a patient change ends with ENOSPC only if this returns false
+     * for it (node/space/volume_purge.h). Called on the loop, under the lock. */
+    bool (*awaits_last_resort)(void *context, const struct command *change);
+    void *last_resort_context;
+    _Atomic bool has_last_resort;
     pthread_mutex_t lock;    /* of what follows */
     pthread_cond_t room;     /* signalled when there is room, or the waiting have to look again */
     struct request *waiting; /* not yet commands: first what was fenced, then first come first */
@@ -84,6 +89,8 @@ bool clients_want_space(struct clients *c);
  * @is_more_to_come: the others go on waiting, else they end with ENOSPC, or try once more if they
  * fit now or exceeded a quota. */
 void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come);
+/* Loop thread. The last resort has found space: the changes that wait for space begin again. */
+void clients_renew_waits(struct clients *c);
 /* Loop thread. The usage is @space: repeats the changes that wait for reclaimed space and fit now,
  * or have waited for a while. Returns true if others remain, and sets @reclaim to the FS_RECLAIM for
  * the one that lacks the least. */

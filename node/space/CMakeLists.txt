@@ -1,1 +1,1 @@
-paxfs_module(space LINKS base consensus rpc fs store wal state engine host transfer writebehind)
+paxfs_module(space LINKS base consensus rpc fs store wal state holding engine host transfer writebehind)

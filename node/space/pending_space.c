@@ -120,12 +120,14 @@ void pending_space_tick(void *pending_space)
     struct store_reader *reader;
     advance(v);
     log_reclaimed(v);
+    volume_purge_poll(&v->purge, h);
     if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
         return;
     bool expects_release = awaits_release(v, reader);
     /* In one transaction, because an expiry turns the files that a host holds into garbage. */
     bool is_to_come =
         store_is_freeing(reader) || expects_release || pending_space_is_held(h, reader);
+    volume_purge_update(&v->purge, h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     if (rc)

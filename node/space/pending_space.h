@@ -18,7 +18,7 @@
 #define NODE_SPACE_PENDING_SPACE_H
 
 #include "fs/fuse/tables/inode_reports.h"
-#include "node/host/host.h"
+#include "node/space/volume_purge.h"
 
 struct pending_space {
     struct host *host;
@@ -31,6 +31,7 @@ struct pending_space {
     bool is_reclaiming;          /* an FS_RECLAIM is in flight */
     uint64_t reclaimed_files, logged_ns; /* since the last log line, and its time */
     uint64_t peer_until_ns[MEMBERS_MAX]; /* the deadline of each host that has been silent */
+    struct volume_purge purge;
 };
 
 /* Records that a file has lost its last name, or that a snapshot was deleted. Store thread. */

@@ -8,9 +8,10 @@ from docker_client import Plugin
 from files import MIB, read
 from harness import PAXFS, check, run, test, wait_until
 from volumes import (EXCLUSIVE, QUOTAS_MAX, Service, check_no_remains, create_with_file, data, equal, purged_by,
-                     refused, removed, volume, write)
+                     purges_in, refused, removed, volume, write)
 
 PAUSE_S = 2    # longer than the time in which hosts must release a deleted file
+LEVEL_YIELDING_VOLUMES = 17
 
 
 def fill(directory, error=errno.ENOSPC):
@@ -104,6 +105,11 @@ def a_full_filesystem_purges_only_the_oldest_removed_volume_that_frees_space(c):
         volume(c, 1, "remove", name)
     refused(c, 1, "larger size", "create", "small", "--from", "copied@s", "--size", "1M")
     fill(data(c, 1, "big"))
+    if c.status(1)["membership"]["level"] >= LEVEL_YIELDING_VOLUMES: # the writes have waited for all that helps
+        equal(purges_in(c.log(1)), [(name, "space") for name in ("once-copied", "newer", "newest")])
+        refused(c, 1, "space", "create", "more")
+        equal(removed(c), ["copied", "held", "tiny"])
+        return
     equal(purged_by(c, "create", "more"), [("once-copied", "space")])
     with Service(c, 1) as service:
         fill(data(c, 1, "more"))

@@ -121,6 +121,12 @@ def create_with_file(c, name, size):
     equal(write(os.path.join(volume(c, 1, "create", name)["path"], "f"), os.urandom(size)), 0)
 
 
+def purges_in(log):
+    return re.findall(r"event=volume_purged_early volume=(\S+) .* reason=(\w+)", log)
+
+
 def purged_by(c, *arguments):
+    """By the command, or by the daemon for one of its calls."""
+    logged = len(c.log(1))
     output = run(PAXFS, "volume", *arguments, "--state", c.state(1)).output
-    return re.findall(r"event=volume_purged_early volume=(\S+) .* reason=(\w+)", output)
+    return purges_in(c.log(1)[logged:] + output)

@@ -179,6 +179,39 @@ Test(clients, a_change_waits_for_reclaimed_space_and_asks_for_more_after_losing_
     cr_expect_eq(e.times, 1);
 }
 
+Test(clients, a_change_that_waits_for_reclaimed_space_ends_with_the_node)
+{
+    struct ended e;
+    submit(&e);
+    refuse_with_target(MIB);
+    clients_fail(&clients, -EIO);
+    cr_expect(e.times == 1 && e.error == -EIO);
+}
+
+static bool is_set(void *flag, const struct command *)
+{
+    return *(bool *)flag;
+}
+
+Test(clients, a_change_outlasts_its_last_try_while_it_awaits_the_last_resort)
+{
+    struct ended e;
+    bool is_awaited = true;
+    clients.awaits_last_resort = is_set;
+    clients.last_resort_context = &is_awaited;
+    atomic_store(&clients.has_last_resort, true);
+    find_full(&e);
+    clients_on_space(&clients, 0, false);
+    cr_expect(e.times == 0 && !clients_next(&clients));
+    clients_on_space(&clients, MIB, false);
+    refuse_with_target(0); /* another change has taken the space */
+    clients_on_space(&clients, 0, false);
+    cr_expect_eq(e.times, 0);
+    is_awaited = false;
+    clients_on_space(&clients, 0, true);
+    cr_expect_eq(e.times, 1, "later deletions do not prolong its wait");
+}
+
 Test(clients, what_finds_no_space_ends_where_none_is_to_come_and_with_the_node)
 {
     struct ended first, second;
