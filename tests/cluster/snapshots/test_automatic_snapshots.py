@@ -11,6 +11,7 @@ from snapshots import MORNING, TICKS_S, snapshot, snapshot_json, snapshot_names
 
 DAY = 24 * HOUR
 NOBODY = 65534
+PRICE_PER_BYTE = 1.14 # a chunk of 8 pages takes 9, and its key
 
 
 def write(path, content):
@@ -119,6 +120,8 @@ def a_deletion_can_be_undone_and_its_data_expires_after_the_schedule_is_turned_o
     run(PAXFS, "snapshot", "restore", source, c.mnt(1, "missing"), expect=1)
     run(PAXFS, "snapshot", "restore", source, c.mnt(1, "project"), "--in-place", "--dry-run")
     snapshot(c, 1, "access", "all")
+    for path in c.dir, os.path.dirname(c.dir), os.path.dirname(os.path.dirname(c.dir)), c.node(1):
+        os.chmod(path, os.stat(path).st_mode | 0o011)
     os.mkdir(c.mnt(1, "home"))
     os.chown(c.mnt(1, "home"), NOBODY, NOBODY)
     run("setpriv", "--reuid", NOBODY, "--regid", NOBODY, "--clear-groups", shutil.copy(PAXFS, c.dir), "snapshot", "restore",
@@ -287,7 +290,7 @@ def three_hosts_fill_and_empty_a_filesystem_and_get_enospc_only_when_it_is_full(
             fault.result()
             status = c.status(1)
             capacity = min(capacity, status["space"]["capacity"])
-            check((live + kept_bytes) * 1.1 + 2 * MIB >= capacity, "ENOSPC with %d live and %d kept bytes: %s %s"
+            check((live + kept_bytes) * PRICE_PER_BYTE + 2 * MIB >= capacity, "ENOSPC with %d live and %d kept bytes: %s %s"
                   % (live, kept_bytes, status["space"], status["snapshots"]))
             check(not automatic(c), "ENOSPC beside an automatic snapshot")
             check_files(c.mnt(choices.choice(hosts)), files.listing())

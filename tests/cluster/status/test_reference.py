@@ -15,6 +15,7 @@ NOT_PROVOKED = ("status: ahead.losses.*", "status: jobs.restores.*", "status: co
                 "status: ahead.early_last_*",
                 "status: incidents.hosts.*", # test_incidents.py compares these
                 "status: damaged_files*", # test_lost_chunks.py compares these
+                "snapshot: automatic_rules", # test_automatic_snapshots.py compares this
                 "status: refused*") # test_buffered_refusals.py compares these
 
 
