@@ -2,8 +2,6 @@
  *
  * FS_SNAPSHOT recalls no claim. A write-behind call returns only when its slot and all earlier ones
  * are fixed, so a command that is submitted afterwards gets a later slot. */
-#include "fs/apply/apply_snapshot.h"
-
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,10 +9,9 @@
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/apply/apply_space.h"
+#include "fs/apply/snapshot_deletion.h"
 #include "fs/store/read/automatic_snapshots.h"
-#include "fs/store/orphans/holds.h"
 #include "fs/store/read/job_record.h"
-#include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
 
@@ -27,37 +24,6 @@ static int find(struct apply *a, struct tree_snapshot *t)
     if (rc == 0 && a->c->slot && a->c->slot != tree_snapshot_slot(t))
         return ENOENT;
     return rc == -ENOENT ? ENOENT : rc;
-}
-
-static int delete_snapshot(struct store *s, struct tree_snapshot *t)
-{
-    struct tree_snapshot_totals *totals = &s->snapshots->totals;
-    int rc = tree_snapshot_delete(s, t);
-    if (rc)
-        return rc;
-    if (t->is_automatic && totals->automatic.count == 0) {
-        uint64_t needed = totals->count ? totals->automatic.ordinary_reserve : 0;
-        versions_set_reserve(s, MIN(totals->reserve, needed));
-        totals->automatic.ordinary_reserve = 0;
-    }
-    return holds_on_snapshot_deleted(s, tree_snapshot_slot(t));
-}
-
-/* The space that a snapshot holds is the most that its sweep can free. */
-int apply_snapshot_yield(struct store *s, uint64_t target, uint64_t last_slot)
-{
-    struct tree_snapshot t = {};
-    int rc = tree_snapshots_flush(s);
-    for (uint64_t space = s->meta.space, shared = 0; rc == 0 && space > target;
-         space -= MIN(space, t.held + shared)) {
-        rc = automatic_snapshot_after(s, s->txn, tree_snapshot_slot(&t), &t);
-        if (rc || tree_snapshot_slot(&t) > last_slot)
-            break;
-        rc = shared_chunks_held(s, s->txn, tree_snapshot_slot(&t), &shared);
-        if (rc == 0)
-            rc = delete_snapshot(s, &t);
-    }
-    return rc == -ENOENT ? 0 : rc;
 }
 
 static bool is_automatic(const struct tree_snapshot_totals *totals, enum tree_snapshot_rule rule)
@@ -82,7 +48,7 @@ static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool d
             continue;
         ++*count;
         if (deletes)
-            rc = delete_snapshot(s, &t);
+            rc = snapshot_delete_one(s, &t);
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -130,7 +96,7 @@ static int make_place(struct store *s)
     if (s->snapshots->totals.count < TREE_SNAPSHOTS_MAX)
         return 0;
     int rc = automatic_snapshot_after(s, s->txn, 0, &t);
-    return rc ? rc : delete_snapshot(s, &t);
+    return rc ? rc : snapshot_delete_one(s, &t);
 }
 
 /* Sets the reserve for @t, which has just been added. */
@@ -177,7 +143,7 @@ int apply_snapshot_delete(struct apply *a)
     struct tree_snapshot t;
     int rc = find(a, &t);
     if (rc == 0)
-        rc = delete_snapshot(a->s, &t);
+        rc = snapshot_delete_one(a->s, &t);
     if (rc == 0 && a->s->snapshots->totals.count == 0)
         versions_set_reserve(a->s, 0);
     return rc;

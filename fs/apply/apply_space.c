@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "fs/apply/apply_snapshot.h"
+#include "fs/apply/snapshot_deletion.h"
 #include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/orphans/orphan.h"
 #include "fs/store/orphans/holds.h"
@@ -106,7 +106,7 @@ static int reclaim_snapshots(struct store *s, uint64_t target, uint64_t last_slo
 {
     bool is_freeing = false;
     int rc = note_freeing(s, &is_freeing);
-    return rc || is_freeing ? rc : apply_snapshot_yield(s, target, last_slot);
+    return rc || is_freeing ? rc : snapshot_delete_automatic(s, target, last_slot);
 }
 
 static int reclaim_files(struct apply *a, uint64_t target, uint64_t with_margin)
