@@ -184,7 +184,7 @@ static int make_space(struct volume_job *j)
 int room_maintain(struct volume_job *j)
 {
     struct shortage s;
-    int rc = is_full(j, &s);
+    int rc = is_full(j, &s) && !gain_is_left_to_daemon(j, s.wanted);
     if (rc && job_begin_long(j) < 0)
         return -1;
     for (int i = 0; i < REPEATS_MAX && rc == 1; i++)
@@ -202,6 +202,24 @@ static bool purge_if_still_full(struct volume_job *j)
         if (j->early_purges != before)
             return true;
     return false;
+}
+
+int room_run_yield(struct volume_job *j)
+{
+    struct volume_space space;
+    struct shortage s;
+    if (j->work < 0 || j->trash < 0)
+        return 0;
+    if (job_begin_long(j) < 0 || entry_measure(j, j->root, &space) < 0)
+        return -1;
+    j->available_bytes = space.available_bytes;
+    j->missing_bytes = j->wanted_bytes - MIN(j->wanted_bytes, space.available_bytes);
+    int rc = 1;
+    const unsigned before = j->early_purges;
+    for (int i = 0; i < REPEATS_MAX && rc == 1 && j->early_purges == before; i++)
+        rc = make_space(j);
+    j->has_room = rc == 1 || !is_full(j, &s);
+    return rc < 0 ? -1 : 0;
 }
 
 /* A restore begins with a filesystem snapshot, which does not wait for the space of a purge. */
