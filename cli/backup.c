@@ -26,8 +26,8 @@
 
 static const char usage[] =
     "usage: paxfs backup FILE|- [--snapshot NAME [--since OLDER]] [--strict] [--state DIR|MNT]\n"
-    "       paxfs backup ls FILE|-... [PATH] [--recursive] [--salvage]\n"
-    "       paxfs backup extract FILE|-... PATH --to DIR [--salvage]\n"
+    "       paxfs backup ls FILE|-...|DIR [PATH] [--at TIME] [--recursive] [--salvage]\n"
+    "       paxfs backup extract FILE|-...|DIR PATH --to DIR [--at TIME] [--salvage]\n"
     "       paxfs backup verify FILE|-...|DIR [--json]\n"
     "       paxfs backup init DIR [--keep RULES] [--full-every N] [--overdue-after HOURS]\n"
     "       paxfs backup run DIR [--full] [--record-crash]\n"
@@ -42,9 +42,12 @@ static const char usage[] =
     "  --since OLDER    write only its difference from the snapshot OLDER\n"
     "  --strict         has no effect\n"
     "ls lists the directory or file PATH in a backup; the default is the root, /. extract copies\n"
-    "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
-    "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
-    "Both accept a snapshot backup followed by incremental ones, from the oldest to the newest.\n"
+    "PATH to the directory --to with all attributes, and replaces no existing file. PATH may begin\n"
+    "with a mount point. Neither needs a cluster. Both keep the backup's metadata in $TMPDIR, by\n"
+    "default /var/tmp. Both accept a backup directory, of which they read the newest backup, or a\n"
+    "snapshot backup followed by incremental ones, from the oldest to the newest.\n"
+    "  --at TIME        read the directory's last backup up to TIME, such as 2026-12-30, yesterday,\n"
+    "                   '2026-12-30 14:00 UTC' or '2 hours ago'; without a zone, TIME is local\n"
     "  --salvage        read a damaged backup, list the losses, and exit with 3 if there are any\n"
     "verify unpacks such a chain, or all backups in DIR, and exits with 2 if one would not restore.\n"
     "ls, extract and verify exit with 3 if the backup lacks data of the files in question.\n"
@@ -191,7 +194,7 @@ int command_backup(int argc, char **argv)
 {
     if (argc > 1 && backup_verbs_has(argv[1]))
         return backup_verbs_run(argc - 1, argv + 1);
-    const char *given = NULL, *to = NULL;
+    const char *given = NULL, *to = NULL, *at = NULL;
     struct backup_source from = {.snapshot = NULL};
     bool is_strict = false, is_recursive = false, as_json = false, salvages = false;
     const struct argument options[] = {
@@ -203,6 +206,7 @@ int command_backup(int argc, char **argv)
         {"json", .flag = &as_json},
         {"salvage", .flag = &salvages},
         {"to", .text = &to},
+        {"at", .text = &at},
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
@@ -217,15 +221,16 @@ int command_backup(int argc, char **argv)
     if (refuse_guess(words, count))
         return EXIT_FAILED;
     bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
-    if (may_read && strcmp(words[0], "verify") == 0 && !to && !is_recursive && !salvages)
+    if (may_read && strcmp(words[0], "verify") == 0 && !to && !at && !is_recursive && !salvages)
         return print_report("backup verify", backup_verify(words + 1, count - 1, as_json));
     if (as_json)
         usage_refuse(usage, EXIT_FAILED);
+    const struct backup_reading reading = {words + 1, count - 1, at, salvages};
     if (may_read && strcmp(words[0], "ls") == 0 && !to)
-        return backup_files_list(words + 1, count - 1, is_recursive, salvages);
+        return backup_files_list(&reading, is_recursive);
     if (may_read && strcmp(words[0], "extract") == 0 && count >= 3 && to && !is_recursive)
-        return backup_files_extract(words + 1, count - 1, to, salvages);
-    if (count != 1 || to || is_recursive || salvages || (from.since && !from.snapshot))
+        return backup_files_extract(&reading, to);
+    if (count != 1 || to || at || is_recursive || salvages || (from.since && !from.snapshot))
         usage_refuse(usage, EXIT_FAILED);
     const char *file = argv[optind];
     int code = EXIT_FAILED;

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "backup/format/chunk_import.h"
+#include "backup/format/outline.h"
 #include "base/disk.h"
 #include "base/hash.h"
 #include "base/level.h"
@@ -143,6 +144,17 @@ static int remove_chunks(struct tree_import *i, uint64_t first, uint64_t last)
     return chunk_remove(i->s, i->inode.data, &range, all, &i->inode.attr.blocks);
 }
 
+static bool is_outlined(const struct tree_import *i)
+{
+    return i->outline && inode_is_file(&i->inode);
+}
+
+static int remove_chunk(struct tree_import *i, uint64_t index)
+{
+    int rc = is_outlined(i) ? outline_forget_blocks(i->outline, &i->inode, index) : 0;
+    return rc ? rc : remove_chunks(i, index, index);
+}
+
 static bool has_place_for(const struct fs_attr *a, uint64_t index, size_t size)
 {
     return index <= CHUNK_INDEX_MAX && size <= CHUNK_SIZE &&
@@ -159,8 +171,11 @@ static int take_chunk(struct tree_import *i, struct cursor *c)
     if (c->failed || !has_place_for(a, index, size) ||
         (S_ISLNK(a->mode) && memchr(bytes, '\0', size)))
         return refuse(i, malformed);
-    int rc = remove_chunks(i, index, index);
-    return rc ? rc : chunk_import(i->s, i->inode.data, index, bytes, size, &a->blocks);
+    int rc = remove_chunk(i, index);
+    if (rc || !is_outlined(i))
+        return rc ? rc : chunk_import(i->s, i->inode.data, index, bytes, size, &a->blocks);
+    i->batch_size -= MIN(i->batch_size, size);
+    return outline_add_chunk(i->outline, &i->inode, index, bytes, size);
 }
 
 static int take_chunk_lost(struct tree_import *i, struct cursor *c)
@@ -173,7 +188,7 @@ static int take_chunk_lost(struct tree_import *i, struct cursor *c)
     i->is_incomplete = true;
     if (size == 0)
         return 0;
-    int rc = remove_chunks(i, index, index);
+    int rc = remove_chunk(i, index);
     return rc ? rc : chunk_write_lost(i->s, i->inode.data, index * CHUNK_SIZE, size, &a->blocks);
 }
 
@@ -231,8 +246,11 @@ static int check_size(struct tree_import *i)
     size_t size;
     int rc = a->blocks ? 0 : -ENOENT;
     while (rc == 0 && end <= a->size &&
-           (rc = chunk_next(i->s, i->s->txn, i->inode.data, &index, &size)) == 0)
+           (rc = chunk_next(i->s, i->s->txn, i->inode.data, &index, &size)) == 0) {
+        if (is_outlined(i))
+            rc = outline_chunk_size(i->outline, &i->inode, index, &size);
         end = index++ * CHUNK_SIZE + size;
+    }
     if (rc && rc != -ENOENT)
         return rc;
     bool is_right = S_ISLNK(a->mode) ? end == a->size : end <= a->size;
@@ -345,7 +363,7 @@ static int begin_membership(struct store *s, const struct tree_header *h)
 int tree_import_begin(struct tree_import *i, struct store *s, const struct tree_header *h)
 {
     int rc = i->s ? 0 : begin_membership(s, h);
-    *i = (struct tree_import){.s = s};
+    *i = (struct tree_import){.s = s, .outline = i->outline};
     if (rc == 0 && h->next_ino < s->meta.next_ino)
         rc = refuse(i, "its inode numbers are lower than those of the previous backup");
     if (rc == 0)
@@ -366,16 +384,19 @@ int tree_import_begin(struct tree_import *i, struct store *s, const struct tree_
 int tree_import_block(struct tree_import *i, const uint8_t *records, size_t size)
 {
     struct cursor c = cursor_of(records, size);
-    int rc = store_begin(i->s);
+    int rc = i->s->txn ? 0 : store_begin(i->s);
     if (rc)
         return rc;
+    i->batch_size += size;
     while (rc == 0 && c.left > 0)
         rc = take_record(i, &c);
     if (rc) {
         store_abort(i->s);
         return rc;
     }
-    return tree_import_commit(i);
+    /* A commit holds back a dozen pages, which is far more than the outline of one block. */
+    bool may_grow = i->outline && !i->is_at_end && i->batch_size < TREE_BLOCK_SIZE_MAX;
+    return may_grow ? 0 : tree_import_commit(i);
 }
 
 int tree_import_record(struct tree_import *i, struct cursor record)
@@ -387,6 +408,7 @@ int tree_import_commit(struct tree_import *i)
 {
     struct store_checkpoint *checkpoint;
     int rc = store_commit(i->s);
+    i->batch_size = 0;
     uint64_t limit = MIN(CHECKPOINT_BYTES, disk_size(i->s->state_dir) / CHECKPOINT_DISK_PART);
     if (rc || store_held_back(i->s) < limit)
         return rc;

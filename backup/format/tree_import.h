@@ -12,12 +12,16 @@
 
 #include "backup/format/tree_format.h"
 
+struct outline;
+
 struct tree_import {
     struct store *s;
-    bool is_at_end;      /* of the current backup */
-    const char *problem; /* after -EILSEQ */
-    uint64_t ino;        /* of the latest record; 0: the problem concerns no single inode */
-    bool is_incomplete;  /* the current backup has a TREE_CHUNK_LOST */
+    struct outline *outline; /* nullptr, or the outline of `s`, which takes the data of files */
+    size_t batch_size;       /* of the records in the open batch, without such data */
+    bool is_at_end;          /* of the current backup */
+    const char *problem;     /* after -EILSEQ */
+    uint64_t ino;            /* of the latest record; 0: the problem concerns no single inode */
+    bool is_incomplete;      /* the current backup has a TREE_CHUNK_LOST */
 
     bool is_in_inode; /* between TREE_INODE and TREE_CHECK */
     bool is_summed;   /* the latest TREE_CHECK has proved that its inode is correct */
@@ -27,8 +31,10 @@ struct tree_import {
     uint64_t balance;
 };
 
-/* Starts the next backup of the chain. For the first one, @i is zeroed and @s is a new store. */
+/* Starts the next backup of the chain. For the first one, @i is zeroed except for `outline`, and @s
+ * is a new store. */
 int tree_import_begin(struct tree_import *i, struct store *s, const struct tree_header *h);
+/* With an outline, the batch can stay open until the backup ends. */
 int tree_import_block(struct tree_import *i, const uint8_t *records, size_t size);
 /* The steps of tree_import_block(), in an open batch. After -EILSEQ, the batch remains usable, but
  * the tree may be inconsistent. */

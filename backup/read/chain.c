@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "backup/format/framing_reader.h"
+#include "backup/format/outline.h"
 #include "backup/format/tree_import.h"
 #include "base/level.h"
 #include "fs/store/maintenance/backup.h"
@@ -208,6 +209,7 @@ struct pass {
     uint8_t *records;
     const struct tree_header *header; /* of the current file, until its first block is read */
     struct framing_reader *frames;    /* NULL unless the current file has frames */
+    uint64_t records_offset;          /* of `records` in the current file, if there is an outline */
 };
 
 static int explain(const struct pass *p, int rc)
@@ -230,7 +232,8 @@ static void count_bytes(struct pass *p, uint64_t bytes)
         p->progress(p->step, p->bytes, p->total);
 }
 
-/* Joins frames to a block, because each block costs a commit. */
+/* Joins frames to a block, because each block costs a commit. An outline joins the blocks instead,
+ * because it needs their offsets. */
 static int read_frames(struct pass *p, size_t *size)
 {
     struct writer w = writer_of(p->records, TREE_BLOCK_SIZE_MAX);
@@ -238,8 +241,9 @@ static int read_frames(struct pass *p, size_t *size)
     const uint64_t start = p->frames->offset;
     int rc = 0;
     while (!w.failed && w.room - w.size >= TREE_RECORD_SIZE_MAX &&
-           (rc = framing_read(p->frames, &f)) > 0)
+           (w.size == 0 || !p->import.outline) && (rc = framing_read(p->frames, &f)) > 0)
         write_bytes(&w, f.payload, f.size);
+    p->records_offset = p->frames->offset - w.size;
     if (rc < 0 || w.failed)
         return framing_explain(w.failed ? -EBADMSG : rc, p->message.text, p->message.room);
     *size = w.size;
@@ -280,7 +284,16 @@ static int read_block(struct pass *p, int fd, uint64_t *checksum, size_t *size)
     if (!old_block_verify(head, p->records, checksum))
         return fail(p->message, "the backup has a wrong checksum" BACKUP_REMEDY);
     count_bytes(p, sizeof head + *size);
+    p->records_offset = (uint64_t)lseek(fd, 0, SEEK_CUR) - *size;
     return 0;
+}
+
+static int import_block(struct pass *p, const struct chain_file *f, size_t size)
+{
+    if (p->import.outline)
+        p->import.outline->places.window =
+            (struct places_window){f->size ? f->fd : PLACES_PIPE, p->records_offset, p->records};
+    return explain(p, tree_import_block(&p->import, p->records, size));
 }
 
 static int read_file(struct pass *p, const struct chain_file *f)
@@ -293,7 +306,7 @@ static int read_file(struct pass *p, const struct chain_file *f)
     p->header = &f->header;
     int rc = p->store ? explain(p, tree_import_begin(&p->import, p->store, &f->header)) : 0;
     while (rc == 0 && (rc = read_block(p, f->fd, &checksum, &size)) == 0 && size > 0)
-        rc = p->store ? explain(p, tree_import_block(&p->import, p->records, size)) : 0;
+        rc = p->store ? import_block(p, f, size) : 0;
     if (rc == 0 && p->store && !p->import.is_at_end)
         return fail(p->message, "the backup is truncated" BACKUP_REMEDY);
     return rc;
@@ -355,6 +368,8 @@ static int read_files(struct pass *p, struct chain *c)
     int rc = p->records ? 0 : -ENOMEM;
     for (size_t i = 0; rc == 0 && i < c->count; i++) {
         c->current = c->files[i].name;
+        if (c->outline)
+            c->outline->is_in_last_backup = i == c->count - 1;
         if (p->store || c->files[i].size)
             rc = read_file(p, &c->files[i]);
         c->files[i].is_incomplete = p->import.is_incomplete;
@@ -374,8 +389,11 @@ int chain_check(struct chain *c, chain_progress *progress, char *error, size_t e
 int chain_unpack(struct chain *c, struct store *s, const char *step, chain_progress *progress,
                  char *error, size_t error_size)
 {
-    struct pass p = {
-        .store = s, .step = step, .progress = progress, .message = {error, error_size}};
+    struct pass p = {.store = s,
+                     .import.outline = c->outline,
+                     .step = step,
+                     .progress = progress,
+                     .message = {error, error_size}};
     int rc = read_files(&p, c);
     return rc ? rc : explain(&p, tree_import_finish(&p.import));
 }

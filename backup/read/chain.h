@@ -20,6 +20,8 @@ struct chain_file {
     bool is_incomplete; /* set when the chain is unpacked */
 };
 
+struct outline;
+
 /* Start with zeroes. */
 struct chain {
     struct chain_file *files;
@@ -33,6 +35,7 @@ struct chain {
     bool salvages;
     struct salvage_losses losses;
     struct lost_chunks lost; /* of the unpacked files; see backup/read/incomplete.h */
+    struct outline *outline; /* if this is set, file data is not unpacked; see chain_outline.h */
 };
 
 /* @total: the size of all files; 0: unknown. */

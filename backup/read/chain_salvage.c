@@ -79,7 +79,7 @@ static int map_file(struct chain_file *f, struct salvage_source *source, chain_p
     const void *bytes = f->size ? mmap(NULL, f->size, PROT_READ, MAP_PRIVATE, f->fd, 0) : "";
     if (bytes == MAP_FAILED)
         return -errno;
-    *source = (struct salvage_source){.bytes = bytes, .size = f->size};
+    *source = (struct salvage_source){.bytes = bytes, .size = f->size, .fd = f->fd};
     salvage_identify(source);
     f->header = source->header;
     return 0;
@@ -115,7 +115,8 @@ int chain_salvage(struct chain *c, struct store *s, chain_progress *progress, ch
         if (rc == 0)
             rc = check_place(c, sources, i, error, error_size);
     }
-    if (rc == 0 && (rc = salvage_unpack(sources, c->count, s, progress, &c->losses)) == -EBADMSG)
+    if (rc == 0 &&
+        (rc = salvage_unpack(sources, c->count, s, c->outline, progress, &c->losses)) == -EBADMSG)
         snprintf(error, error_size, "%s; use another backup",
                  sources->has_header ? "no file in it can be recovered"
                                      : "not a paxfs backup, or no file in it can be recovered");

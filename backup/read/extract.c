@@ -30,6 +30,7 @@ struct extractor {
     /* A temporary directory with a link, named by inode number, to each file that has several. */
     int links;
     char xattr_names[XATTR_LIST_MAX];
+    uint8_t data[WRITE_SIZE_MAX]; /* successive chunks, which share one write */
 };
 
 static void report(struct extractor *x, const struct walk_entry *e, const char *action, int error)
@@ -110,19 +111,13 @@ static void set_attributes(struct extractor *x, const struct walk_entry *e)
 
 /* ---- contents ---- */
 
-static int copy_range(struct extractor *x, const struct walk_entry *e, int64_t at, int64_t end)
+static int write_data(struct extractor *x, const struct walk_entry *e, uint64_t at, size_t size)
 {
-    struct iovec pieces[STORE_IOV_MAX];
-    while (at < end) {
-        int count = STORE_IOV_MAX;
-        int64_t size = store_read(x->reader, e->attr.ino, (uint64_t)at, (uint64_t)(end - at),
-                                  pieces, &count, NULL);
-        if (size <= 0)
-            return size < 0 ? (int)size : -EBADMSG;
-        ssize_t written = pwritev(e->fd, pieces, count, at);
+    for (size_t done = 0; done < size;) {
+        ssize_t written = pwrite(e->fd, x->data + done, size - done, (off_t)(at + done));
         if (written <= 0)
             return written < 0 ? -errno : -ENOSPC;
-        at += written;
+        done += (size_t)written;
         x->out->bytes += (uint64_t)written;
         x->out->on_progress("extracting", x->out->bytes, 0);
     }
@@ -131,29 +126,42 @@ static int copy_range(struct extractor *x, const struct walk_entry *e, int64_t a
 
 static int copy_data(struct extractor *x, const struct walk_entry *e)
 {
-    int64_t start, end = 0;
-    while ((start = store_seek(x->reader, e->attr.ino, (uint64_t)end, SEEK_DATA)) >= 0) {
-        end = store_seek(x->reader, e->attr.ino, (uint64_t)start, SEEK_HOLE);
-        int rc = end > start ? copy_range(x, e, start, end) : -EBADMSG;
-        if (rc < 0)
+    uint64_t start = 0; /* the offset of x->data in the file */
+    size_t held = 0, size;
+    int rc;
+    for (uint64_t index = 0;; index++) {
+        uint8_t *next = x->data + held;
+        rc = outline_read_next(x->out->outline, x->reader, e->attr.ino, &index, next, &size);
+        if (rc)
+            break;
+        if (index * CHUNK_SIZE + size > e->attr.size)
+            return -EBADMSG;
+        if (index * CHUNK_SIZE != start + held) {
+            rc = write_data(x, e, start, held);
+            memmove(x->data, next, size);
+            start = index * CHUNK_SIZE;
+            held = 0;
+        }
+        held += size;
+        if (rc == 0 && held > sizeof x->data - CHUNK_SIZE) {
+            rc = write_data(x, e, start, held);
+            start += held;
+            held = 0;
+        }
+        if (rc)
             return rc;
     }
-    if (start != -ENXIO)
-        return (int)start;
-    return ftruncate(e->fd, (off_t)e->attr.size) < 0 ? -errno : 0;
+    if (rc == -ENOENT)
+        rc = write_data(x, e, start, held);
+    return rc || ftruncate(e->fd, (off_t)e->attr.size) == 0 ? rc : -errno;
 }
 
 static int create_symlink(struct extractor *x, const struct walk_entry *e, int dir,
                           const char *name)
 {
-    const char *target;
-    size_t size;
-    char text[PATH_MAX];
-    int rc = store_readlink(x->reader, e->attr.ino, &target, &size);
-    if (rc < 0 || size >= sizeof text)
-        return rc < 0 ? rc : -EBADMSG;
-    *(char *)mempcpy(text, target, size) = '\0';
-    return symlinkat(text, dir, name) < 0 ? -errno : 0;
+    char *target = (char *)x->data;
+    int rc = outline_read_link(x->out->outline, x->reader, &e->attr, target);
+    return rc || symlinkat(target, dir, name) == 0 ? rc : -errno;
 }
 
 /* Creates a file of any type but a directory, and sets e->fd. */

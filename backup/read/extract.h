@@ -1,13 +1,14 @@
-/* backup/read/extract.h: copies files from a store to a local directory, as `cp -a` would:
- * with modes, owners, times, extended attributes, ACLs, hard links and holes. Existing files are
- * never replaced, and symbolic links in the destination are never followed. */
+/* backup/read/extract.h: copies files from the outline of a backup to a local directory, as `cp -a`
+ * would: with modes, owners, times, extended attributes, ACLs, hard links and holes. Existing files
+ * are never replaced, and symbolic links in the destination are never followed. */
 #ifndef BACKUP_EXTRACT_H
 #define BACKUP_EXTRACT_H
 
 #include "backup/format/lost_chunks.h"
-#include "fs/store/store.h"
+#include "backup/format/outline.h"
 
 struct extraction {
+    const struct outline *outline;
     const struct lost_chunks *lost; /* their files are left out, and the caller reports them */
     /* Called for each file that is not extracted exactly. The other files are still extracted. */
     void (*on_error)(const char *path, const char *action, int error);

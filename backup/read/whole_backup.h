@@ -6,10 +6,10 @@
 #include "backup/read/chain.h"
 #include "fs/store/maintenance/backup.h"
 
-/* One pass over the only file of a chain. */
+/* One pass over the only file of a chain. It fills the chain's outline, if there is one. */
 struct whole_backup {
     const struct chain *chain;
-    struct store_import *import; /* NULL: only the checksums are verified */
+    struct store_import *import; /* NULL: no store is made */
     const char *step;
     chain_progress *progress; /* may be NULL */
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "backup/format/outline.h"
 #include "fs/store/read/writers.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
@@ -21,6 +22,7 @@ struct copy {
     int rc; /* the first error other than damage */
     struct writer record;
     uint8_t bytes[TREE_RECORD_SIZE_MAX];
+    uint8_t chunk[CHUNK_SIZE];
 };
 
 /* Returns true if a read has succeeded. */
@@ -120,24 +122,37 @@ static bool has_right_chunks(struct copy *c, const struct inode *inode)
     return blocks == inode->attr.blocks;
 }
 
+/* Fills c->chunk. */
+static int read_chunk(struct copy *c, struct chunk_position at, size_t *size)
+{
+    const struct store *s = c->from;
+    struct chunk_view view;
+    if (c->to->import.outline)
+        return dump_outline_read(c->to->import.outline->dump, at, c->chunk, size);
+    prefetch_read(s, s->txn, at.data, at.index, at.index);
+    int rc = chunk_read(s, s->txn, at.data, at.index, &view);
+    if (rc)
+        return rc;
+    chunk_view_copy(&view, view.size, c->chunk);
+    *size = view.size;
+    return 0;
+}
+
 /* Returns true if all chunks could be read. */
 static bool copy_chunks(struct copy *c, const struct inode *inode)
 {
     const struct store *s = c->from;
-    struct chunk_view view;
     size_t size;
     int rc;
     for (uint64_t index = 0; is_found(c, rc = chunk_next(s, s->txn, inode->data, &index, &size));
          index++) {
-        prefetch_read(s, s->txn, inode->data, index, index);
         if (index > CHUNK_INDEX_MAX ||
-            !is_found(c, chunk_read(s, s->txn, inode->data, index, &view)))
+            !is_found(c, read_chunk(c, (struct chunk_position){inode->data, index}, &size)))
             return false;
         struct writer *w = begin_record(c, TREE_CHUNK);
         write_u64(w, index);
-        write_u32(w, (uint32_t)view.size);
-        for (int i = 0; i < view.count; i++)
-            write_bytes(w, view.parts[i].iov_base, view.parts[i].iov_len);
+        write_u32(w, (uint32_t)size);
+        write_bytes(w, c->chunk, size);
         end_record(c);
     }
     return rc == -ENOENT;

@@ -258,7 +258,7 @@ int rebuild_records(struct rebuild *b, struct cursor records, uint64_t ino)
         record.left -= records.left;
         rc = take_record(b, kind, record, &ino);
         if (rc == 0)
-            rc = rebuild_pace(b, record.left);
+            rc = rebuild_pace(b, kind == TREE_CHUNK && b->import.outline ? 0 : record.left);
     }
     return rc;
 }

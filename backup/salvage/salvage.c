@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "backup/format/outline.h"
 #include "backup/salvage/frame_scan.h"
 #include "backup/salvage/live_files.h"
 #include "backup/salvage/prune.h"
@@ -16,6 +17,7 @@
 
 struct salvage {
     struct store *store;
+    struct outline *outline;
     struct rebuild rebuild;
     struct salvage_losses *losses;
     salvage_progress *progress;
@@ -32,6 +34,12 @@ static void show_progress(const struct salvage *s, uint64_t offset)
 static struct frame_scan frames_of(const struct salvage_source *source)
 {
     return (struct frame_scan){.bytes = source->bytes, .size = source->size, .id = source->id};
+}
+
+static void show_window(const struct salvage *s, const struct salvage_source *source)
+{
+    if (s->outline)
+        s->outline->places.window = (struct places_window){source->fd, 0, source->bytes};
 }
 
 static int finish(struct salvage *s)
@@ -69,7 +77,7 @@ void salvage_identify(struct salvage_source *source)
     const uint8_t *bytes = source->bytes;
     const size_t size = source->size;
     struct backup_frame label;
-    *source = (struct salvage_source){.bytes = bytes, .size = size};
+    *source = (struct salvage_source){.bytes = bytes, .size = size, .fd = source->fd};
     source->header.level = old_format_first_level(PART_SNAPSHOT_BACKUPS);
     source->has_header = decode_header(source, bytes, size);
     if (source->has_header && !old_format_has(source->header.level, PART_FRAMES))
@@ -139,6 +147,7 @@ static int salvage_chain(struct salvage *s, const struct salvage_source *sources
 {
     int rc = 0;
     for (const struct salvage_source *one = sources; rc == 0 && one < sources + count; one++) {
+        show_window(s, one);
         rc = rebuild_begin(&s->rebuild, s->store, &one->header);
         if (rc == 0 && !(one == sources ? one->has_header : follows(one - 1, one)))
             rc = rebuild_mark_range(&s->rebuild, 0, UINT64_MAX);
@@ -169,17 +178,23 @@ static int load_frames(const struct salvage *s, const struct salvage_source *sou
     return rc;
 }
 
+static int scan_records(struct salvage *s, const struct salvage_source *source, struct loader *to,
+                        bool *is_complete)
+{
+    if (source->is_framed)
+        return load_frames(s, source, to, is_complete);
+    return page_scan(source->bytes + BACKUP_HEADER_SIZE, source->size - BACKUP_HEADER_SIZE, to,
+                     &s->is_unproven);
+}
+
 /* Unless all records are found, @import only serves as temporary storage. */
 static int load_records(struct salvage *s, const struct salvage_source *source,
                         struct store_import *import, bool *is_complete)
 {
     struct loader loader;
     int rc = loader_open(&loader, import);
-    if (rc == 0 && source->is_framed)
-        rc = load_frames(s, source, &loader, is_complete);
-    else if (rc == 0)
-        rc = page_scan(source->bytes + BACKUP_HEADER_SIZE, source->size - BACKUP_HEADER_SIZE,
-                       &loader, &s->is_unproven);
+    if (rc == 0)
+        rc = scan_records(s, source, &loader, is_complete);
     if (rc == 0)
         rc = loader_finish(&loader);
     if (rc == 0 && !*is_complete)
@@ -188,10 +203,30 @@ static int load_records(struct salvage *s, const struct salvage_source *source,
     return rc;
 }
 
+static int outline_records(struct salvage *s, const struct salvage_source *source, bool is_complete)
+{
+    struct outline *o = s->outline;
+    const struct dump_options all = {.has_frames = source->is_framed};
+    show_window(s, source);
+    int rc = dump_outline_open(s->store, &o->places, all, &o->dump);
+    if (rc == 0)
+        rc = scan_records(s, source, dump_outline_loader(o->dump), &is_complete);
+    if (rc == 0)
+        rc = dump_outline_finish(o->dump);
+    o->is_all_in_dump = is_complete;
+    if (rc || is_complete)
+        return rc ? rc : dump_outline_check_sum(o->dump);
+    rc = live_files_copy(dump_outline_loader(o->dump), &source->header, &s->rebuild, s->store,
+                         s->losses);
+    return rc ? rc : finish(s);
+}
+
 static int salvage_store(struct salvage *s, const struct salvage_source *source)
 {
     struct store_import *import;
     bool is_complete = !source->is_framed && old_whole_is_intact(source->bytes, source->size);
+    if (s->outline)
+        return outline_records(s, source, is_complete);
     int rc = store_import_begin(s->store, &import);
     if (rc)
         return rc;
@@ -211,9 +246,14 @@ static int salvage_store(struct salvage *s, const struct salvage_source *source)
 }
 
 int salvage_unpack(const struct salvage_source *sources, size_t count, struct store *s,
-                   salvage_progress *progress, struct salvage_losses *losses)
+                   struct outline *outline, salvage_progress *progress,
+                   struct salvage_losses *losses)
 {
-    struct salvage salvage = {.store = s, .losses = losses, .progress = progress};
+    struct salvage salvage = {.store = s,
+                              .outline = outline,
+                              .rebuild.import.outline = outline,
+                              .losses = losses,
+                              .progress = progress};
     for (size_t i = 0; i < count; i++)
         salvage.bytes_total += sources[i].size;
     int rc = sources->is_whole_store ? salvage_store(&salvage, sources)

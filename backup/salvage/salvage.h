@@ -12,9 +12,12 @@
 #include "backup/format/tree_format.h"
 #include "backup/salvage/losses.h"
 
+struct outline;
+
 struct salvage_source {
     const uint8_t *bytes;
     size_t size;
+    int fd; /* the file with those bytes; only an outline needs it */
 
     /* Set by salvage_identify(). */
     bool is_whole_store, is_framed, has_header;
@@ -27,9 +30,11 @@ typedef void salvage_progress(const char *step, uint64_t bytes, uint64_t total);
 /* Finds the format and the header. Unrecognized bytes count as a snapshot backup without one. */
 void salvage_identify(struct salvage_source *source);
 /* Fills the new store @s from one backup of the whole store, or from a chain of snapshot backups
- * whose known headers fit together. @progress may be NULL. Returns 0; -EBADMSG if nothing can be
+ * whose known headers fit together. @outline is nullptr, or the outline of @s
+ * (backup/format/outline.h). @progress may be NULL. Returns 0; -EBADMSG if nothing can be
  * recovered; or another -errno. */
 int salvage_unpack(const struct salvage_source *sources, size_t count, struct store *s,
-                   salvage_progress *progress, struct salvage_losses *losses);
+                   struct outline *outline, salvage_progress *progress,
+                   struct salvage_losses *losses);
 
 #endif

@@ -2,7 +2,8 @@
  *
  * In every format and after any damage, each recovered byte must be correct, each difference must
  * be reported, and the store must pass fsck. From feature level 8 on, one damaged block may cost
- * only the files whose data it hits.
+ * only the files whose data it hits. An outline of the same backup must give the same files and
+ * losses as its unpacked store, and from a pipe, the right data below any path.
  *
  * PAXFS_HISTORIES sets the number of trees, and PAXFS_SEED the first seed. */
 #include <criterion/criterion.h>
@@ -26,6 +27,7 @@
 #include "migrate/old_levels.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/model/outlined_backup.h"
 #include "tests/support/random/reached.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
@@ -59,6 +61,7 @@ struct item {
 
 struct listing {
     struct store_reader *reader;
+    const struct outline *outline; /* nullptr: the store has the data */
     size_t count;
     struct item of[ITEMS_MAX];
 };
@@ -67,7 +70,7 @@ static unsigned long seed, history_index; /* the seed is 0 in the tests without 
 static int round_number;
 static struct fs_history history;
 static struct store_fixture source;
-static struct listing truth, result;
+static struct listing truth, result, outlined;
 static struct buffer good[BACKUP_FILES_MAX], bad[BACKUP_FILES_MAX];
 static size_t file_count;
 static uint32_t first_level; /* of the first backup */
@@ -201,6 +204,20 @@ static size_t next_chunk(struct store_reader *r, uint64_t ino, uint64_t *index, 
     return view.size;
 }
 
+static size_t next_listed_chunk(const struct listing *l, const struct fs_attr *attr,
+                                uint64_t *index, uint8_t *bytes)
+{
+    size_t size;
+    if (!l->outline)
+        return next_chunk(l->reader, attr->ino, index, bytes);
+    if (S_ISDIR(attr->mode))
+        return 0;
+    const int rc = outline_read_next(l->outline, l->reader, attr->ino, index, bytes, &size);
+    CHECK(rc == 0 || rc == -ENOENT, strerror(-rc));
+    ++*index;
+    return rc ? 0 : size;
+}
+
 static bool add_item(void *listing, struct walk_entry *e)
 {
     static uint8_t bytes[CHUNK_SIZE];
@@ -209,7 +226,7 @@ static bool add_item(void *listing, struct walk_entry *e)
     struct item item = {.path = strdup(e->path[0] ? e->path : "/"), .attr = e->attr};
     const void *value;
     size_t size;
-    for (uint64_t index = 0; (size = next_chunk(l->reader, e->attr.ino, &index, bytes));)
+    for (uint64_t index = 0; (size = next_listed_chunk(l, &e->attr, &index, bytes));)
         item.data += XXH3_64bits_withSeed(bytes, size, index);
     int64_t end = store_listxattr(l->reader, e->attr.ino, names, sizeof names);
     ASSERT(end >= 0 && l->count < ITEMS_MAX);
@@ -316,6 +333,62 @@ static void check_only_hit_files_are_lost(const struct buffer *file, size_t from
     }
 }
 
+/* Fills `outlined`, and compares it with the same part of @expected. */
+static void compare_outline(struct outlined_backup *o, const struct listing *expected)
+{
+    struct fs_attr attr;
+    char *top;
+    size_t count = 0;
+    outlined.reader = o->backup.reader;
+    outlined.outline = &o->backup.outline;
+    CHECK(wanted_find(&o->wanted, outlined.reader, &attr, &top) == 0, o->wanted.path);
+    ASSERT(walk_tree(outlined.reader, &attr, top,
+                     &(struct walk_visitor){&outlined, add_item, nullptr}) == 0);
+    for (const struct item *real = expected->of; real < expected->of + expected->count; real++) {
+        const char *rest = real->path + strlen(top);
+        if (strncmp(real->path, top, strlen(top)) != 0 || (rest[0] && rest[0] != '/'))
+            continue;
+        const struct item *got = &outlined.of[count++];
+        struct fs_attr real_attr = real->attr;
+        CHECK(count <= outlined.count && strcmp(got->path, real->path) == 0, real->path);
+        real_attr.blocks = expected == &truth ? got->attr.blocks : real_attr.blocks;
+        CHECK(same_attr(real_attr, got->attr), real->path);
+        CHECK(got->data == real->data && got->xattrs == real->xattrs, real->path);
+    }
+    CHECK(count == outlined.count, top);
+    clear(&outlined);
+    free(top);
+}
+
+static void check_salvaged_outline(const struct buffer *chain, int expected_rc)
+{
+    struct outlined_backup o = {.wanted = {.path = "/", .reads_files = true},
+                                .chain.salvages = true};
+    CHECK(outlined_backup_open(chain, file_count, 0, &o) == expected_rc, "/");
+    if (expected_rc == 0) {
+        compare_outline(&o, &result);
+        CHECK(o.chain.losses.count == losses.count, "/");
+    }
+    for (size_t i = 0; expected_rc == 0 && i < losses.count; i++)
+        CHECK(is_reported(o.chain.losses.of[i].kind, o.chain.losses.of[i].path), losses.of[i].path);
+    outlined_backup_close(&o);
+}
+
+/* The paths and pipes are not random, so that the damage stays that of the seed. */
+static void check_intact_outlines()
+{
+    for (size_t i = 0; i < truth.count; i++) {
+        const struct item *item = &truth.of[i];
+        if (!S_ISDIR(item->attr.mode) && i % 12 != 0)
+            continue;
+        struct outlined_backup o = {.wanted = {.path = item->path, .reads_files = true}};
+        const unsigned pipes = i % 4 ? 1U << (file_count - 1) | (unsigned)(i % 3) : 0;
+        CHECK(outlined_backup_open(good, file_count, pipes, &o) == 0, item->path);
+        compare_outline(&o, &truth);
+        outlined_backup_close(&o);
+    }
+}
+
 /* Fills `result` and `losses`. */
 static void salvage_and_compare(const struct buffer *chain)
 {
@@ -331,6 +404,7 @@ static void salvage_and_compare(const struct buffer *chain)
         result_space = to.store->meta.space;
     }
     store_fixture_deinit(&to);
+    check_salvaged_outline(chain, rc);
     for (size_t i = 0; i < result.count; i++)
         check_recovered(&result.of[i]);
     for (size_t i = 0; i < truth.count; i++)
@@ -348,6 +422,9 @@ static int read_strictly(const struct buffer *chain)
     if (rc == 0 && is_whole_store)
         CHECK(same_digest(store_fixture_digest(&to), store_fixture_digest(&source)), "/");
     store_fixture_deinit(&to);
+    struct outlined_backup o = {.wanted.path = "/"};
+    CHECK(outlined_backup_open(chain, file_count, 0, &o) == rc, "/");
+    outlined_backup_close(&o);
     reached.refused_by_restore += rc == -EBADMSG;
     return rc;
 }
@@ -492,6 +569,7 @@ static void run_history(uint32_t level, size_t count)
     }
     salvage_and_compare(good);
     CHECK(read_strictly(good) == 0 && losses.count == 0 && result.count == truth.count, "/");
+    check_intact_outlines();
     for (round_number = 0; round_number < ROUNDS; round_number++) {
         undo_damage();
         (round_number % 3 ? damage_once : damage_often)();
@@ -623,5 +701,79 @@ Test(salvage, shared_data_stays_shared_and_is_lost_only_where_it_is_damaged)
         cr_expect_eq(truth.count - result.count, is_whole_store ? copies : 1);
         cr_expect_lt(result_space, 3 * size);
         end();
+    }
+}
+
+/* The bodies of large attributes lie among those of the chunks, which an outline does not load. */
+Test(salvage, an_outline_has_large_attributes)
+{
+    static uint8_t value[3 * BLOCK];
+    const uint32_t levels[] = {LEVEL_FOURTH, LEVEL_SEVENTH, test_level(LEVEL_EIGHTH)};
+    char name[32];
+    is_whole_store = true;
+    for (size_t l = 0; l < ARRAY_COUNT(levels); l++) {
+        begin(levels[l]);
+        for (size_t i = 0; i < 3; i++) {
+            const uint64_t ino = made(op_create(&source, FS_ROOT_INO, name_of(i, name), 0644, 0));
+            write_noise(ino, 0, CHUNK_SIZE + 1000);
+            fill(value, sizeof value);
+            ASSERT(!op_setxattr(&source, ino, "user.large", value, sizeof value - i, 0).error);
+        }
+        back_up(0);
+        salvage_and_compare(good);
+        for (unsigned pipes = 0; pipes < 2; pipes++) {
+            struct outlined_backup o = {.wanted = {.path = "/file1", .reads_files = true}};
+            cr_assert_eq(outlined_backup_open(good, 1, pipes, &o), 0);
+            compare_outline(&o, &truth);
+            outlined_backup_close(&o);
+        }
+        end();
+    }
+}
+
+Test(salvage, an_outline_of_any_format_has_no_file_data)
+{
+    const uint32_t levels[] = {LEVEL_FOURTH, LEVEL_SEVENTH, test_level(LEVEL_EIGHTH)};
+    for (size_t i = 1; i < 2 * ARRAY_COUNT(levels); i++) {
+        is_whole_store = i % 2;
+        begin(levels[i / 2]);
+        const uint64_t ino = made(op_create(&source, FS_ROOT_INO, "large", 0644, 0));
+        for (uint64_t part = 0; part < 4; part++)
+            write_noise(ino, part * WRITE_SIZE_MAX, WRITE_SIZE_MAX);
+        back_up(100);
+        struct outlined_backup o = {.wanted = {.path = "/", .reads_files = true}};
+        cr_assert_eq(outlined_backup_open(good, 1, 0, &o), 0);
+        compare_outline(&o, &truth);
+        MDB_envinfo info;
+        cr_assert_eq(mdb_env_info(o.backup.reader->s->env, &info), 0);
+        cr_expect_lt(info.me_last_pgno * BLOCK + o.backup.outline.places.spool_size,
+                     good->size / 10, "case %zu", i);
+        outlined_backup_close(&o);
+        end();
+    }
+}
+
+/* The frames are intact, as if the host that wrote them had lost a record unnoticed. */
+Test(salvage, a_missing_record_is_no_hole_in_an_outline, .fini = end)
+{
+    static uint8_t frame[FRAMING_FRAME_MAX];
+    struct backup_frame f;
+    uint64_t id = 0;
+    is_whole_store = true;
+    begin(test_level(LEVEL_EIGHTH));
+    write_noise(made(op_create(&source, FS_ROOT_INO, "file", 0644, 0)), 0, 1000);
+    back_up(0);
+    for (size_t at = BACKUP_HEADER_SIZE; framing_decode(bad->bytes + at, bad->size - at, &f) == 0;
+         at += FRAMING_HEAD_SIZE + f.size) {
+        id = framing_is_label(&f) ? f.subject : id;
+        if (f.kind != FRAMING_RECORDS || f.size < 1000 || f.payload[0] != DB_CHUNKS)
+            continue;
+        bad->bytes[at + FRAMING_HEAD_SIZE] = DUMP_SUMS; /* a table that no query reads */
+        memcpy(bad->bytes + at, frame, framing_encode(&f, id, frame));
+    }
+    for (int salvages = 0; salvages < 2; salvages++) {
+        struct outlined_backup o = {.wanted.path = "/file", .chain.salvages = salvages};
+        cr_expect_eq(outlined_backup_open(bad, 1, 0, &o), -EBADMSG);
+        outlined_backup_close(&o);
     }
 }

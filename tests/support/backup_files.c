@@ -76,7 +76,7 @@ int backup_files_salvage(const struct buffer *files, size_t count, struct store_
         sources[i] = (struct salvage_source){.bytes = files[i].bytes, .size = files[i].size};
         salvage_identify(&sources[i]);
     }
-    return salvage_unpack(sources, count, to->store, NULL, losses);
+    return salvage_unpack(sources, count, to->store, nullptr, NULL, losses);
 }
 
 int backup_files_read(const struct buffer *files, size_t count, bool is_whole_store,

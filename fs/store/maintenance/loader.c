@@ -99,7 +99,10 @@ int loader_put(struct loader *l, unsigned table, MDB_val key, MDB_val value)
     if (table == DUMP_COUNTS || table >= DUMP_TABLES || key.mv_size == 0 ||
         key.mv_size > PAGE_KEY_MAX)
         return -EBADMSG;
-    int rc = table >= DUMP_BODIES ? loader_create_local_tables(l) : 0;
+    int rc = l->filter ? l->filter(l->filter_context, table, key, &value) : 1;
+    if (rc <= 0)
+        return rc;
+    rc = table >= DUMP_BODIES ? loader_create_local_tables(l) : 0;
     if (rc)
         return rc;
     size_t size = key.mv_size + value.mv_size;

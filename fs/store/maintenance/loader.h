@@ -28,6 +28,9 @@ struct loader {
     uint64_t batch_bytes;
     uint64_t loaded[DUMP_TABLES];
     uint64_t expected[DUMP_TABLES]; /* or LOADER_UNKNOWN */
+    /* Optional. Returns 1 to load the record, whose value it may replace; 0 to drop it; -errno. */
+    int (*filter)(void *context, unsigned table, MDB_val key, MDB_val *value);
+    void *filter_context;
 };
 
 /* Nothing has been written to @import yet. Call loader_close() also after an error. */

@@ -123,14 +123,15 @@ def extract_replaces_nothing_and_reports_each_problem(c):
         check(os.readlink(os.path.join(to, name)).startswith(b.path("elsewhere")), name + " was replaced")
     check(not os.listdir(b.path("elsewhere")), "a symbolic link was followed")
 
-    def with_small_disk(path):
-        return "unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o size=3m none "$0"; "$@"; s=$?; ls -A "$0"; exit $s', path, PAXFS
+    def with_small_disk(path, size="3m"):
+        script = 'mount -t tmpfs -o size=%s none "$0"; "$@"; s=$?; ls -A "$0"; exit $s' % size
+        return "unshare", "--mount", "sh", "-c", script, path, PAXFS
 
     printed = b.run("extract", "a/large", "--to", to, prefix=with_small_disk(to), expect=1)
     check("No space left" in printed and "\nlarge" not in printed, "an incomplete file remains: %s" % printed)
-    refused("set TMPDIR", "ls", prefix=with_small_disk(b.temp))
+    refused("set TMPDIR", "ls", prefix=with_small_disk(b.temp, "100k"))
 
-    # The backup is unpacked in TMPDIR, and no copy of it may stay there.
+    # The metadata is unpacked in TMPDIR, and no copy of it may stay there.
     with subprocess.Popen([PAXFS, "backup", "ls", "-"], stdin=subprocess.PIPE, env=b.env) as child:
         with open(b.file, "rb") as f:
             child.stdin.write(f.read(2 * MIB))

@@ -170,6 +170,22 @@ def a_single_backup_saves_the_rest_and_replaces_no_backup(c):
 
 
 @test(nodes=1, unfinished=True, verify=False)
+def a_single_backup_in_a_pipe_names_each_file_that_shares_a_lost_chunk(c):
+    files, path = create(c, "first", "sound"), os.path.join(c.dir, "whole.pax")
+    run("cp", c.mnt(1, "first"), c.mnt(1, "second"))
+    write(c.mnt(1, "small"), small := os.urandom(3000))
+    corrupt(c, [1], files["first"])
+    corrupt(c, [1], small, at=100)
+    backup(c, 1, path, expect=3)
+    piped = "sh", "-c", 'cat "$0" | "$@"', path, PAXFS, "backup"
+    check_says(run(*piped, "ls", "-", expect=3), "unreadable /first\n", "unreadable /second\n", "unreadable /small\n")
+    to = os.path.join(c.dir, "out")
+    check_says(run(*piped, "extract", "-", "/second", "--to", to, expect=3), "unreadable /second\n")
+    run(*piped, "extract", "-", "/sound", "--to", to)
+    check(os.listdir(to) == ["sound"] and read(to + "/sound") == files["sound"], os.listdir(to))
+
+
+@test(nodes=1, unfinished=True, verify=False)
 def a_single_backup_reports_data_that_only_a_snapshot_lacks(c):
     files, path = create(c, "old"), os.path.join(c.dir, "whole.pax")
     snapshot(c, 1, "create", "one")
