@@ -99,7 +99,7 @@ _paxfs() {
             ;;
         *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug | *:incidents) words='--state' ;;
         *:restart) words='--state --timeout' ;;
-        *:backup) words='--keep --full-every --overdue-after --lost --host --full --record-crash --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
+        *:backup) words='--keep --full-every --overdue-after --lost --host --full --record-crash --dry-run --snapshot --since --state --strict --recursive --to --at --json --salvage' ;;
         *:mount) words='-o --update-fstab --keep-options' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;
