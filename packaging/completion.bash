@@ -17,7 +17,7 @@ _paxfs_snapshot() {
     -*) words='--state --json' ;;
     *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
-        words='hourly= daily= weekly= monthly='
+        words='hourly= daily= weekly= monthly= automatic off'
         compopt -o nospace 2>/dev/null || true
         ;;
     *:3:access) words='root group all' ;;
@@ -99,7 +99,7 @@ _paxfs() {
             ;;
         *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug | *:incidents) words='--state' ;;
         *:restart) words='--state --timeout' ;;
-        *:backup) words='--keep --full-every --overdue-after --lost --host --full --record-crash --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
+        *:backup) words='--keep --full-every --overdue-after --lost --host --full --record-crash --dry-run --snapshot --since --state --strict --recursive --to --at --json --salvage' ;;
         *:mount) words='-o --update-fstab --keep-options' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;
