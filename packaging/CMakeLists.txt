@@ -50,7 +50,10 @@ install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md ${C
         DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ansible DESTINATION ${CMAKE_INSTALL_DOCDIR}/packaging) # where the manual's link leads
-install(FILES ${CMAKE_SOURCE_DIR}/migrate/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/migrate) # likewise
+# The manual also links to the descriptions of these source folders.
+foreach(folder migrate)
+  install(FILES ${CMAKE_SOURCE_DIR}/${folder}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})
+endforeach()
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright)
 
 set(CPACK_GENERATOR DEB)

@@ -25,7 +25,7 @@ declare -A journals=()                # the folder of each suite; empty in a run
 
 # The classes of files, as patterns for their paths. Every suite depends on the files that are in none of them.
 declare -A classes=(
-    [documents]='(docs/.*|[^/]*\.md)'
+    [documents]='(docs/.*|.*\.md)'
     [programs]='tests/(unit|scenario|model|sim|crash|fuzz|exhaust|threads|structure|mutants)/.*'
     [hosts]='tests/(cluster|packaging|containers|unattended|arm64|archive|kernels|soak)/.*'
 )

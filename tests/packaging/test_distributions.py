@@ -1,6 +1,6 @@
 """Installations on other distributions, such as `cmake --install` and the RPM package, on test machines
 (machines.py)."""
-import glob, os, shlex, shutil, tempfile
+import glob, os, re, shlex, shutil, tempfile
 
 import below_floor
 from harness import REPOSITORY, check, run, test
@@ -40,9 +40,10 @@ def cmake_install_alone_gives_a_working_installation(package):
     install = shlex.join([shutil.which("cmake"), "--install", tree])
     with tempfile.TemporaryDirectory() as temp, bare_network(1) as (machine,):
         # The machine does not see a checkout that is on another filesystem or in /tmp.
-        run("tar", "-cPf", temp + "/tree.tar", "--exclude=*.[oa]", tree,
-            *(os.path.join(REPOSITORY, name) for name in ("packaging", "docs", "README.md", "CHANGELOG.md",
-                                                          "SECURITY.md", "LICENSE", "migrate/README.md")))
+        with open(os.path.join(tree, "packaging", "cmake_install.cmake")) as f:
+            documents = re.findall(r'"(/[^"]*\.md)"', f.read())
+        run("tar", "-cPf", temp + "/tree.tar", "--exclude=*.[oa]", tree, *documents,
+            *(os.path.join(REPOSITORY, name) for name in ("packaging", "docs", "LICENSE")))
         machine.await_boot() # which empties /tmp
         machine.put(temp + "/tree.tar", "tree.tar")
         machine.put(package, "paxfs.deb")

@@ -10,7 +10,7 @@ from typing import Iterator
 ROOT = Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
 sys.path.append(str(ROOT / "scripts"))
-from reference_parts.layers import SOURCE_FOLDERS
+from reference_parts.layers import SOURCE_FOLDERS, documents
 
 EVENTS = "docs/reference/log-events.md"
 ERRORS = "docs/reference/errors.md"
@@ -83,7 +83,7 @@ def anchors(page: Path) -> set[str]:
 
 
 def check_links() -> Iterator[str]:
-    for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]):
+    for page in documents(ROOT):
         for link in re.findall(r"\]\((?!\w+:)([^)\s]+)\)", without_code_blocks(page)):
             path, _, anchor = link.partition("#")
             target = page.parent / path if path else page

@@ -10,11 +10,11 @@ from typing import Iterator
 ROOT = Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
 sys.path.append(str(ROOT / "scripts"))
-from reference_parts.layers import OTHER_FOLDERS, SOURCE_FOLDERS
+from reference_parts.layers import OTHER_FOLDERS, SOURCE_FOLDERS, documents
 
 FOLDERS = SOURCE_FOLDERS + OTHER_FOLDERS
 SOURCE_PATH = re.compile(rf"(?<![\w/.-])(?:{'|'.join(FOLDERS)})/[\w/.*-]*")
-PAGE = re.compile(r"\bdocs/[\w/-]+\.md\b")
+PAGE = re.compile(r"\b(?:docs/[\w/-]+|[\w/-]+/README)\.md\b")
 PLACEHOLDER = re.compile(r"/[A-Z]+\b")  # as in tests/KIND/NAME.c
 
 
@@ -24,7 +24,7 @@ def exists(path: str) -> bool:
 
 
 def paths_in_manual() -> Iterator[tuple[Path, str]]:
-    for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]):
+    for page in documents(ROOT):
         for code in re.findall(r"```.*?```|`[^`]+`", page.read_text(), re.S):
             for path in SOURCE_PATH.findall(code):
                 yield page, PLACEHOLDER.split(path)[0]

@@ -212,7 +212,7 @@ def check_changes():
     assert "cluster-rest has repeated these failed tests after a document changed: a.reader\n" in output, output
 
     for path, affected, other in (("tests/unit/a.c", "unit", "packaging"), ("tests/cluster/a.py", "packaging", "unit"),
-                                  ("docs/NEW.md", "packaging", "cluster-rest")):
+                                  ("docs/NEW.md", "packaging", "cluster-rest"), ("fs/README.md", "packaging", "unit")):
         write(path, "")
         left = unfinished()
         assert {affected, "structure"} <= left and other not in left, (path, left)
