@@ -41,6 +41,7 @@ static const char usage[] =
     "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
     "  --since OLDER    write only its difference from the snapshot OLDER\n"
     "  --strict         has no effect\n"
+    "With --snapshot, the backup fails if you delete either snapshot before it is complete.\n"
     "ls lists the directory or file PATH in a backup; the default is the root, /. extract copies\n"
     "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
     "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
@@ -48,6 +49,11 @@ static const char usage[] =
     "  --salvage        read a damaged backup, list the losses, and exit with 3 if there are any\n"
     "verify unpacks such a chain, or all backups in DIR, and exits with 2 if one would not restore.\n"
     "ls, extract and verify exit with 3 if the backup lacks data of the files in question.\n"
+    "ls prints the mode, link count, user ID, group ID, size, modification time and path.\n"
+    "Symbolic links in PATH are not followed.\n"
+    "extract creates a missing target with mode 0700, or for the PATH / with the attributes of\n"
+    "the root. Only root can restore other users' ownership. After an error, the other files are\n"
+    "still extracted, and the exit code is 1.\n"
     "See also paxfs restore, and for scheduled backups paxfs backup run --help.\n";
 
 static int tell_of_snapshot(FILE *out, const struct backup_source *from,

@@ -24,6 +24,8 @@ static const char synopsis[] =
     "       paxfs config get [NAME]      print one value, or all names and values\n"
     "       paxfs config set NAME VALUE  change a setting; also NAME=VALUE\n"
     "All forms accept --json and --state DIR|MNT. The filesystem stays mounted.\n"
+    "While the daemon is stopped, the settings of this host can be changed, and those of the\n"
+    "cluster are listed as unknown.\n"
     "The value default restores the default, which is listed first below.\n";
 
 static void print_meanings(FILE *out, bool is_replicated)

@@ -25,6 +25,7 @@ static const char usage[] =
     "log\n"
     "batch, each record and all file data as of the last checkpoint, and their mutual "
     "consistency.\n"
+    "This includes the data and the space of snapshots.\n"
     "  --snapshots  also check the directory tree of each snapshot, which takes one walk for each\n"
     "exit 0 no problems found, 1 problems found, 2 the check could not run\n";
 

@@ -38,11 +38,13 @@ static const char mount_usage[] =
     "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--keep-options] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
+    "On a fenced host, the mount is made, but the command fails.\n"
     "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=pages, cache=none,\n"
     "                            relaxed, buffered, parallel, and generic mount(8) options.\n"
     "                            They are added to those of a dead mount or of /etc/fstab,\n"
     "                            unless one of them is defaults\n"
     "  --keep-options            also keep the options of a mount that was unmounted\n"
+    "                            (unless the entry in /etc/fstab has changed since)\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 
 struct mount_arguments {
@@ -310,7 +312,8 @@ int command_mount(int argc, char **argv)
 static const char umount_usage[] =
     "usage: paxfs umount [-l] DIR\n"
     "Wait up to 5 s until this host's changes are on the disks of a majority, then unmount. The\n"
-    "daemon continues as a replica. -l: unmount even if the mount is in use.\n";
+    "daemon continues as a replica. -l: unmount even if the mount is in use.\n"
+    "If the wait fails, or the mount has lost changes, the command warns and unmounts anyway.\n";
 
 /* A failure is only a warning: it must always be possible to unmount, and the daemon continues to
  * send its buffer afterwards. An empty buffer is not synced, because opening the root would wait

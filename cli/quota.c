@@ -35,6 +35,8 @@ static const char usage[] =
     "counted. A quota without limits only counts: getfattr -n paxfs.usage DIR\n"
     "take: from now on, only this host can change DIR. release: no host can. share: all can.\n"
     "--force takes DIR from an owner that is still alive.\n"
+    "Before take, stop all programs on this host that used DIR before another host took it.\n"
+    "remove: enclosing and nested quotas remain.\n"
     "SIZE is, for example, 100G, 1.5Ti or '100 GiB' (powers of 1024), or 100GB (powers of 1000).\n"
     "COUNT is, for example, 5000, 100k or 1M (powers of 1000).\n";
 

@@ -41,6 +41,7 @@ static const char usage[] =
     "until the host has a quorum and has caught up. If the host did not work before the restart\n"
     "either, it only prints a warning.\n"
     "The command refuses if the cluster is too old to be upgraded one host at a time.\n"
+    "If the mount cannot be handed over, the command fails, and the old daemon keeps running.\n"
     "exit 0 restarted, 1 the restart failed, 2 restarted, but the host does not work again yet,\n"
     "or the mount could not be kept\n";
 

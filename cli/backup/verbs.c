@@ -36,6 +36,7 @@ static const char usage[] =
     "                  the default is " BACKUP_OVERDUE_DEFAULT ", and 0 means never\n"
     "run adds a backup, verifies it, and then deletes the expired ones. To run it daily:\n"
     "  systemctl enable --now \"paxfs-backup@$(systemd-escape --path DIR).timer\"\n"
+    "  --full          make a full backup\n"
     "  --record-crash  add no backup, but show in paxfs status if the run of a systemd service\n"
     "                  was killed or could not start; for ExecStopPost=\n"
     "list checks and prints the backups, and exits with 2 if a kept one cannot be restored,\n"
@@ -43,6 +44,7 @@ static const char usage[] =
     "prune checks the backups and deletes the expired ones, without a cluster.\n"
     "  --keep RULES    use these rules from now on; this works on a full disk\n"
     "  --lost          also delete the backups that cannot be restored\n"
+    "  --dry-run       only list the backups, and show which have expired\n"
     "forget removes DIR of this host, or of the host NAME, from paxfs status. It deletes no "
     "backup.\n"
     "record shows in paxfs status that another program has backed up SNAPSHOT.\n";

@@ -44,9 +44,12 @@ static const char usage[] =
     "prints\n"
     "the commands for the others. After a failure, it is safe to run the same command again.\n"
     "With --cluster and a key, the command changes nothing on a host that is already that member.\n"
+    "Until another host has joined, repeating the command with another ADDR changes the address.\n"
+    "A repeated command fails if it asks for another --durable than the cluster has.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
-    "                            default: its own address, port " HOST_PORT "\n" ENDPOINT_USAGE
-    "                            With --cluster, it must be this host's address in the list.\n"
+    "                            default: the address of its default route, port " HOST_PORT
+    "\n" ENDPOINT_USAGE
+    "                            (with --cluster, it must be this host's address in the list)\n"
     "  --key KEY                 with --cluster: the key that the first host printed. It is "
     "visible\n"
     "                            in ps, the shell history and the sudo log; to avoid that,\n"

@@ -36,7 +36,8 @@ static const char usage[] =
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
     "                            default: the local address that routes to them, and the port in\n"
     "                            the token, or " HOST_PORT
-    " if that port is in use\n" ENDPOINT_USAGE
+    " if that port is in use\n"
+    "                            or if --advertise has a port\n" ENDPOINT_USAGE
     "  --state DIR               create the state directory DIR instead of " HOST_STATE_DIR ",\n"
     "                            and do not start the daemon\n"
     "The token is a secret, and arguments are visible in ps, the shell history and the sudo log.\n"

@@ -48,7 +48,8 @@ static const char usage[] =
     "       paxfs dev verify [--dir D] [--json]      compare the replicas\n"
     "       paxfs dev down [--dir D] [--delete]      stop all nodes; --delete also removes D\n"
     "--arbiter, with up 2, add or replace, adds a node that votes but stores no files.\n"
-    "D is the cluster's directory, ./" DEFAULT_DIR " by default.\n";
+    "D is the cluster's directory, ./" DEFAULT_DIR " by default.\n"
+    "Each node is mounted on D/nK/mnt.\n";
 
 /* ---- up ---- */
 

@@ -28,6 +28,8 @@ static const char usage[] =
     "Check this host, its state directory, disk and mount, and the other hosts, and suggest a "
     "remedy\n"
     "for each problem. No daemon or quorum is needed.\n"
+    "With TOKEN, also check that this host can reach the cluster, and that its disk can hold the\n"
+    "cluster's files.\n"
     "exit 0 all checks passed, 1 there are warnings, 2 a check failed\n";
 
 /* A host that is to get its first state directory can be looked at too. 0; -ENOENT: there is none;

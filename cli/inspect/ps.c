@@ -22,6 +22,7 @@ static const char usage[] =
     "usage: paxfs ps [--state DIR|MNT] [--json]\n"
     "List the blocked file operations on this host's mount, with the age and the cause of each "
     "wait.\n"
+    "No quorum is needed.\n"
     "exit 0 on success, even if no operation is blocked; 1 if the daemon does not respond\n";
 
 static void pack_wait(struct buffer *b, const msgpack_object *wait, const char *mount)

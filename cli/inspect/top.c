@@ -33,6 +33,9 @@ static const char usage[] =
     "Show the rate and latency (p50, p99, maximum) of each operation and replication stage on "
     "this\n"
     "host, the throughput of each host, and this host's busiest programs and files.\n"
+    "Programs and files are counted only while top runs, for at most four instances at a time.\n"
+    "The stages are queue (until a change is proposed), decide, apply and answer; sync is one\n"
+    "write and fdatasync of the log, which covers the changes of all hosts.\n"
     "On a terminal, press q to quit. Otherwise, print one report per interval (default 1 "
     "s),\n"
     "or a single report with --once. With --json, each report is one line.\n";

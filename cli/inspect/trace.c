@@ -24,7 +24,9 @@ static const char usage[] =
     "file\n"
     "                                          whose name is a number)\n"
     "       paxfs trace --last                 trace the last slot that this host applied\n"
-    "All forms accept --json and --state DIR|MNT, and work on any host except an arbiter.\n";
+    "All forms accept --json and --state DIR|MNT, and work on any host except an arbiter.\n"
+    "Each daemon keeps the times of its last 4096 slots. The offsets of the clocks are estimated\n"
+    "from the messages, and the output shows their uncertainty.\n";
 
 /* Until the last change of a file has its slot: it may still be in the write-behind buffer. */
 static void await_slot(const char *path)

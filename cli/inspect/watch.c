@@ -28,7 +28,8 @@ static const char usage[] =
     "position,\n"
     "host, kind and path. To resume on any host, pass the last position that you have processed "
     "to\n"
-    "--since. A line of the kind 'reset' means that changes were missed: scan DIR again.\n";
+    "--since. A line of the kind 'reset' means that changes were missed: scan DIR again.\n"
+    "Paths are relative to DIR. The command continues across restarts of the daemon.\n";
 
 struct watch {
     const char *given;

@@ -9,7 +9,8 @@
 
 const char snapshot_usage[] =
     "usage: paxfs snapshot create NAME                 create a snapshot of the whole filesystem\n"
-    "       paxfs snapshot list [PATH]                 list the snapshots, or the versions of PATH\n"
+    "       paxfs snapshot list [PATH]                 list the snapshots, or the versions of "
+    "PATH\n"
     "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
     "       paxfs snapshot restore NAME PATH [--to NEW] [--ignore-locks]\n"
     "                                                  copy PATH back; keep what it replaces\n"
@@ -22,6 +23,11 @@ const char snapshot_usage[] =
     "       paxfs snapshot keep NAME                   exempt a snapshot from the schedule\n"
     "       paxfs snapshot access [root|group GROUP|all]\n"
     "                                                  show or change who may browse snapshots\n"
+    "list: PATH need not exist any more.\n"
+    "delete: if any NAME is unknown, nothing is deleted.\n"
+    "restore: NEW must not exist. If the copy fails or is interrupted, nothing changes; with\n"
+    "--in-place, run the command again. It refuses while another program has a lock at or below\n"
+    "PATH, except with --ignore-locks.\n"
     "All forms work on any host except an arbiter. A light member refuses diff and\n"
     "restore --in-place.\n"
     "All but abandon accept --json, and all forms without PATH accept --state DIR|MNT.\n"

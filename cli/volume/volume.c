@@ -39,6 +39,8 @@ static const char usage[] =
     "create: by default, a volume is guarded: a container that starts to write bars the\n"
     "containers on unreachable hosts from it. With --shared, no host is ever barred.\n"
     "With --exclusive, only one host at a time can change the volume.\n"
+    "If the volume exists, the command checks that it has these options. --from copies a volume\n"
+    "or one of its snapshots.\n"
     "restore: first saves the current files in a new snapshot, except with --no-undo.\n"
     "It refuses while a program has a lock in the volume, except with --ignore-locks.\n"
     "remove: fails if any host uses the volume. It can be undeleted for the retention\n"
