@@ -1,7 +1,7 @@
 """Limits and exit codes. The compiler evaluates their constants."""
 import re
 import tempfile
-from typing import Iterable
+from typing import Iterable, Iterator
 
 from .source import COMPILER, ROOT, output, parse
 from .tables import cells, lines, markdown
@@ -27,14 +27,17 @@ def render_limits() -> str:
     return substitute(markdown(("Item", "Limit"), (cells(LIMITS, row, 2) for row in rows)), headers)
 
 
-def render_exit_codes() -> str:
-    rows = []
+def exit_codes() -> Iterator[tuple[str, list[tuple[str, ...]]]]:
+    """Yield the commands of each enum, with the value and the meaning of each of their codes."""
     enums, = parse(r".*?#define \w+\n\n(.*)\n\n#endif\n", (ROOT / EXIT_CODES).read_text(), EXIT_CODES)
     for enum in enums.split("\n\n"):
         commands, members = parse(r"/\* ([^\n]*) \*/\nenum [\w ]*\{\n(.*)\n\};", enum, EXIT_CODES)
-        for index, member in enumerate(members.splitlines()):
-            value, meaning = parse(r" +\w+ = (\d+), +/\* (.*) \*/", member, EXIT_CODES)
-            rows.append(("" if index else commands, value, meaning))
+        yield commands, [parse(r" +\w+ = (\d+), +/\* (.*) \*/", member, EXIT_CODES) for member in members.splitlines()]
+
+
+def render_exit_codes() -> str:
+    rows = [("" if index else commands, value, meaning)
+            for commands, codes in exit_codes() for index, (value, meaning) in enumerate(codes)]
     rows.append(("paxfsd under a service manager", "{HOLDER_EXIT_REMOVED}",
                  "this host was removed, or its state directory is an outdated copy"))
     return substitute(markdown(("Command", "Code", "Meaning"), rows), ["mount-helper/holder/holder.h"])

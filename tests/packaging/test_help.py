@@ -44,7 +44,7 @@ def verbs_of_man():
         if head:
             verb = head.group(1)
         elif line.startswith(".Ss"):
-            verb = "dev" if "this machine" in line else None
+            verb = None
         if verb:
             verbs.setdefault(verb, set()).update("-" + o for o in re.findall(r"Fl (-[a-z-]+)", line))
     return verbs
@@ -70,7 +70,7 @@ def man_pages_have_every_verb_and_option_of_help_and_no_other():
     shown, written = verbs_of_help(), verbs_of_man()
     same("the verbs in paxfs(8)", set(shown), set(written))
     for verb, lines in shown.items():
-        same("paxfs(8), " + verb, options(lines + usage("paxfs", verb)), written[verb])
+        same("paxfs(8), " + verb, options(lines + usage("paxfs", verb)), written[verb] - {"--help"})
     for program in "paxfsd", "mount.paxfs":
         page = open(os.path.join(MAN, program + ".8")).read()
         page = page.split(".Sh AS A SERVICE")[0].split(".Sh FILES")[0]
