@@ -1,7 +1,10 @@
 """Take one member through real boots. `scripts/kernels boot` runs these steps.
 
 The member is a virtual machine with a Debian release of $PAXFS_DEBIAN, and the two others are namespaces. After each
-step, an ordinary user logs in with ssh. After each step with a quorum, all synced files are compared."""
+step, an ordinary user logs in with ssh. After each step with a quorum, all synced files are compared.
+
+The machine has Debian's kernel and initramfs, systemd, the package, a state directory on XFS and an address from DHCP.
+It shares real time with its peers, and therefore takes one core at a raised priority. It has no route to other networks."""
 import contextlib, functools, os, re
 
 import hosts

@@ -1,7 +1,20 @@
 """The rounds of test_returned_calls.py on one long-lived cluster, together with real programs, snapshots and backups.
 
 A program may fail only on a host that has lost its mount (docs/GUARANTEES.md, "Consistency"). call_ledger.py has the
-rules for the single calls."""
+rules for the single calls.
+
+Hosts with odd numbers mount with `buffered`, and one light member with `relaxed`. There, each step of a program ends with
+a sync or a commit of SQLite, and the random calls use O_DSYNC, so late changes occur only by chance; relaxed_random tests
+those. In each round, one host is killed, paused, cut off or replaced, or its log is stalled. Some stay away until they need
+an incremental state transfer. The results are checked on every host, and those of the programs also in each snapshot and
+backup. At the end, the soak damages files on purpose to test its checks.
+
+Backups run and notifications are checked between the faults, not during them. The faulty host has `lock-fence file` and no
+competing SQLite writer, so the soak does not test fencing; fencing_random does.
+
+A slow checkpoint enlarges the store, which does not shrink again. The soak therefore first writes and deletes the space
+that is reserved for freed pages, and checks the used pages separately. At the end, it writes most of the store's free
+space, which must hardly enlarge the store."""
 import collections, contextlib, functools, glob, os, random, re, shutil, signal, subprocess, sys, time
 
 import call_ledger, harness, held_threads, light_member, outages, seeds, soak_programs, trees

@@ -1,4 +1,15 @@
-"""Samples the resources of one daemon, and checks that they level off."""
+"""Samples the resources of one daemon, and checks that they level off.
+
+Memory is measured both as resident pages and by the allocator's count. The kernel evicts pages of the store at any time,
+so the peak of the resident pages is compared with the size of the store.
+
+If the resident memory rises while the allocator's count is level, no allocated blocks are leaking. The resident memory
+includes free space that the allocator keeps, and the pages of large fixed tables become resident only when they are first
+used. That has added up to 4.2 MiB per hour in a run of two hours.
+
+The count itself rises by about 1 MiB at first, for two reasons that both have a limit. glibc keeps some freed small blocks
+for each thread, and counts them as allocated. The table of recent names (fs/fuse/cache/dentries.h) frees an expired name
+only when another name needs the same set, so it approaches one name for each of its sets."""
 import collections, contextlib, glob, os, statistics
 
 from harness import check

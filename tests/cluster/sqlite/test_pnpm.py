@@ -63,7 +63,7 @@ def need_pnpm(c):
     version = shutil.which("pnpm") and subprocess.run(["pnpm", "--version"], env=environment(home), cwd=home, text=True,
                                                       capture_output=True, timeout=60 * PATIENCE).stdout
     if not version or int(version.split(".")[0]) < 11:
-        skip("needs pnpm 11 or later in PATH; see docs/TESTING.md")
+        skip("needs pnpm 11 or later in PATH; see tests/README.md")
 
 
 @contextlib.contextmanager

@@ -58,7 +58,7 @@ class Client:
 @test(shared=True)
 def the_real_program_is_refused_on_a_second_host_and_keeps_its_commits(c):
     if not shutil.which("node") or run("node", "-e", "require('@tursodatabase/database')", expect=None).code != 0:
-        skip("needs @tursodatabase/database in NODE_PATH; see docs/TESTING.md")
+        skip("needs @tursodatabase/database in NODE_PATH; see tests/README.md")
     here, there = fresh(c, "turso")
     with Client(there) as remote:
         with Client(here) as first, Client(here) as second:

@@ -1,4 +1,4 @@
-"""The seeds of the cluster tests (docs/TESTING.md, "Seeds"), and the minimums that a test must reach with any seed.
+"""The seeds of the cluster tests (tests/README.md, "Seeds"), and the minimums that a test must reach with any seed.
 A test never draws its own seed."""
 import collections, functools, os, random
 
