@@ -17,6 +17,8 @@ const char snapshot_usage[] =
     "       paxfs snapshot restore NAME PATH --in-place [--dry-run] [--no-undo] [--ignore-locks]\n"
     "                                                  create an undo snapshot, then change only\n"
     "                                                  what differs; mounts and quotas stay\n"
+    "       paxfs snapshot restore --previous KEPT PATH [--ignore-locks]\n"
+    "                                                  put back the version that a restore kept\n"
     "       paxfs snapshot abandon PATH                accept an incomplete restore as it is\n"
     "       paxfs snapshot diff NAME [LATER]           list the changes until LATER, or until now\n"
     "       paxfs snapshot schedule [RULE=COUNT...]    show or change the schedule\n"
@@ -30,7 +32,8 @@ const char snapshot_usage[] =
     "PATH, except with --ignore-locks.\n"
     "All forms work on any host except an arbiter. A light member refuses diff and\n"
     "restore --in-place.\n"
-    "All but abandon accept --json, and all forms without PATH accept --state DIR|MNT.\n"
+    "All but abandon accept --json. All accept --state DIR|MNT, except list with a PATH that\n"
+    "includes the mount point.\n"
     "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
     "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
     "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";
