@@ -1,5 +1,5 @@
 /* fs/fetch.h: file data that a light member requests from a full member.
- * See docs/internals/light-members.md. */
+ * See node/light/README.md. */
 #ifndef FS_FETCH_H
 #define FS_FETCH_H
 

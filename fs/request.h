@@ -30,7 +30,7 @@ struct claimed {
 enum { HANDLE_NUMBER_BITS = 48 };
 #define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
 
-/* The part of a request in early changes (docs/internals/early-changes.md). */
+/* The part of a request in early changes (docs/internals/write-behind.md). */
 struct request_early {
     enum early_role {
         EARLY_NEVER,

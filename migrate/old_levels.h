@@ -61,7 +61,7 @@ enum {
     LEVEL_THIRTEENTH = 13, /* version 0.13.0 */
     /* Members answer `chunk_get`, and keep and report a light digest. A member can be light: its
      * store has stubs instead of file data, and it receives the writes of other hosts without their
-     * data (docs/internals/light-members.md). */
+     * data (node/light/README.md). */
     LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
     /* A truncation or an append marks its inode (migrate/old_marks.h).
      * FS_CLAIM accepts a regular file.

@@ -1,5 +1,5 @@
 /* volumes/guard.c: guarded volumes, whose new writers first bar the writers on silent hosts.
- * docs/internals/quotas.md has the rules of bars. */
+ * node/quota/README.md has the rules of bars. */
 #include "volumes/volume_internal.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* volumes/ownership.h: the admin requests that move an exclusive quota between hosts.
- * docs/internals/quotas.md has the rules. Any process and thread, except for the daemon's.
+ * node/quota/README.md has the rules. Any process and thread, except for the daemon's.
  *
  * @ino is a directory with a quota of its own. Each call needs a quorum, and gives up after about
  * 10 s without one. It returns 0, or a negative errno with a cause and a remedy in `error`:

@@ -1,5 +1,5 @@
 /* volumes/room.c: purges removed volumes early when the cluster has no quota or no space left.
- * "Making room" in docs/internals/volumes.md has the rules. */
+ * "Making room" in volumes/README.md has the rules. */
 #include "volumes/volume_internal.h"
 
 #include <errno.h>

@@ -22,7 +22,7 @@ static const char *join(const struct volume_job *j, const char *snapshot, full_n
     return out;
 }
 
-/* ---- storing a finished copy; see "Snapshot names" in docs/internals/volumes.md ---- */
+/* ---- storing a finished copy; see "Snapshot names" in volumes/README.md ---- */
 
 static int fail_exists(struct volume_job *j, const char *name)
 {

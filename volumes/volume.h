@@ -1,6 +1,6 @@
 /* volumes/volume.h: named volumes for containers, as directories of a paxfs mount. This is the
  * common layer of `paxfs volume`, the Docker plugin and the CSI driver. All state is in the
- * filesystem (docs/internals/volumes.md), so any host can serve any request.
+ * filesystem (volumes/README.md), so any host can serve any request.
  *
  * All functions are thread-safe. Those with a struct volume_error return its code, and set their
  * outputs only on success. Outputs other than lists may be NULL. A successful change is durable.

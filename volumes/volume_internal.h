@@ -1,5 +1,5 @@
 /* volumes/volume_internal.h: shared by the files that implement volumes/volume.h.
- * docs/internals/volumes.md describes the layout and the protocols.
+ * volumes/README.md describes the layout and the protocols.
  *
  * Functions that take a job and return int return 0 or a descriptor, or -1 after they have set the
  * job's error. */

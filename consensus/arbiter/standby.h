@@ -1,5 +1,5 @@
 /* consensus/arbiter/standby.h: the leader's decisions about the arbiter
- * (docs/internals/arbiter.md).
+ * (consensus/arbiter/README.md).
  *
  * An arbiter is an acceptor with a log and no store. The leader decides when it receives proposals,
  * and where its log begins. The arbiter reports the slots up to its *base* as decided and cannot

@@ -1,5 +1,5 @@
 /* fs/apply/apply_late.h: changes that are applied after the end of their claim generation
- * (docs/internals/early-changes.md).
+ * (docs/internals/write-behind.md).
  *
  * A call can return early, before a majority has its change. If an outage
  * then ends the generation, the host submits the change again as a late change (struct fs_late).

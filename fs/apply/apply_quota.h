@@ -1,5 +1,5 @@
 /* fs/apply/apply_quota.h: directory quotas: their commands, and the checks that other commands
- * make. docs/internals/quotas.md has the rules. Results are as in fs/apply/apply.h.
+ * make. node/quota/README.md has the rules. Results are as in fs/apply/apply.h.
  *
  * A check that passes may use up part of a grant, so it must be the last one that can refuse a
  * write-behind change. It fails with EDQUOT, or with ERESTART if grants must be returned first. In

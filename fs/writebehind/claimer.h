@@ -13,7 +13,7 @@
  *
  * An unconfirmed change can also be *returned*: its call has returned early. If the generation
  * ends, such changes stay in the queue until they are written late
- * (docs/internals/early-changes.md).
+ * (docs/internals/write-behind.md).
  *
  * This module decides which changes may use write-behind, which calls wait for them, and when to
  * claim and to yield. It knows changes by number only; write_buffer.h has their contents. The names

@@ -1,6 +1,6 @@
 /* fs/writebehind/refusals.h: the files whose late changes the cluster has refused.
  *
- * The call of such a change has returned (docs/internals/early-changes.md), so its error goes to
+ * The call of such a change has returned (docs/internals/write-behind.md), so its error goes to
  * later calls: those through the descriptors that were open for writing, and those that would
  * publish or sync the file. Each error is an errno, or 0.
  *

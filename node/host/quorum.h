@@ -1,7 +1,7 @@
 /* node/host/quorum.h: whether there is a quorum, and which voters it can do without. Loop thread.
  *
  * A missing quorum is reported only because of known faults, and redundancy only because of proofs
- * (docs/internals/proofs.md). The consensus core uses neither result. */
+ * (rpc/proof/README.md). The consensus core uses neither result. */
 #ifndef NODE_HOST_QUORUM_H
 #define NODE_HOST_QUORUM_H
 

@@ -1,5 +1,5 @@
 /* node/inotify/close_reports.h: submits FS_CLOSE for the written files that are no longer open, and
- * when this host begins or ceases to want close events (docs/internals/inotify.md).
+ * when this host begins or ceases to want close events (fs/fuse/inotify/README.md).
  *
  * It compares the store's records with the mount's open files, so a command that is lost or has no
  * effect is simply made again. Loop thread. */

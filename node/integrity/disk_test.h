@@ -1,5 +1,5 @@
 /* node/integrity/disk_test.h: regularly proves that this host can sync a log which a restart would
- * find, and passes the result to the transport. See docs/internals/proofs.md. Loop thread.
+ * find, and passes the result to the transport. See rpc/proof/README.md. Loop thread.
  *
  * Times are counted in ticks, so that a pause of the process does not look like a hung disk. */
 #ifndef NODE_INTEGRITY_DISK_TEST_H

@@ -1,5 +1,5 @@
 /* node/light/light.h: connects the cache and the fetches of a light member to its daemon.
- * See docs/internals/light-members.md. Loop thread, unless stated. */
+ * See node/light/README.md. Loop thread, unless stated. */
 #ifndef NODE_LIGHT_LIGHT_H
 #define NODE_LIGHT_LIGHT_H
 

@@ -1,5 +1,5 @@
 /* node/members/arbiter.h: what an arbiter's daemon does in place of a store's work
- * (docs/internals/arbiter.md). node/dispatch.c lists the services that it runs. Loop thread.
+ * (consensus/arbiter/README.md). node/dispatch.c lists the services that it runs. Loop thread.
  *
  * An arbiter does not read commands, so the data members send it their membership record. */
 #ifndef NODE_MEMBERS_ARBITER_H

@@ -1,5 +1,5 @@
 /* node/quota/presence.h: decides whether another host is healthy, before a program on this host
- * begins to share a quota with it (docs/internals/quotas.md#bars). Loop thread.
+ * begins to share a quota with it (node/quota/README.md#bars). Loop thread.
  *
  * A host that was just cut off still has its session. It therefore counts as healthy only after it
  * has reported a slot that was chosen after the question. */

@@ -1,6 +1,6 @@
 /* node/report/denials.h: tests which optional facilities the host denies to the daemon.
  *
- * The daemon works without them, and logs no failed query of /proc (docs/internals/proc.md). For
+ * The daemon works without them, and logs no failed query of /proc (fs/fuse/system/README.md). For
  * `paxfs doctor`, it makes those queries on the process of that command. Like a user of the mount,
  * and unlike the daemon's own children, that process has no exemption from Yama, and can be in a
  * different PID namespace or security domain. */

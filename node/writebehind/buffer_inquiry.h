@@ -1,5 +1,5 @@
 /* node/writebehind/buffer_inquiry.h: finds out whether a claimer still has buffered writes that no
- * majority has confirmed (docs/internals/early-changes.md).
+ * majority has confirmed (docs/internals/write-behind.md).
  *
  * Other traffic can delay a buffer for any time, and on a link that this host cannot observe, so no
  * timeout can tell a slow claimer from a failed one. This module requests the claimer's report

@@ -1,5 +1,5 @@
 /* Lets calls return before their changes are confirmed, and makes snapshots and recalls
- * wait for those changes. See docs/internals/early-changes.md. */
+ * wait for those changes. See docs/internals/write-behind.md. */
 #include "node/writebehind/writebehind_internal.h"
 
 #include <sys/param.h>

@@ -1,5 +1,5 @@
 /* Writes the changes that have returned early, if their claim generation has ended without them.
- * See docs/internals/early-changes.md.
+ * See docs/internals/write-behind.md.
  *
  * One command is in flight at a time. A change leaves the queue when the store has counted it, as
  * in an open generation, so a new daemon simply continues with the first change of the queue. A

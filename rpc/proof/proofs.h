@@ -1,5 +1,5 @@
 /* rpc/proof/proofs.h: the results of the members' disk and link tests, as one host knows them. Each
- * set of members is a bit mask of member indexes. See docs/internals/proofs.md. */
+ * set of members is a bit mask of member indexes. See rpc/proof/README.md. */
 #ifndef RPC_PROOF_PROOFS_H
 #define RPC_PROOF_PROOFS_H
 

@@ -1,5 +1,5 @@
 /* differential: the same random operations on a local directory and on the mounts of one cluster,
- * each on a random host; a program must not be able to tell the two apart. See docs/TESTING.md. */
+ * each on a random host; a program must not be able to tell the two apart. See tests/README.md. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Explicit-state model of exclusive quotas (docs/internals/quotas.md), and of the volumes that use them.
+"""Explicit-state model of exclusive quotas (node/quota/README.md), and of the volumes that use them.
 
   ownership.py exhaust    explore each scope completely; the invariants hold
   ownership.py mutants    disable each rule in turn; prints a shortest history that violates an invariant

@@ -1,4 +1,4 @@
-/* Two data voters and an arbiter on the simulated cluster (docs/internals/arbiter.md). */
+/* Two data voters and an arbiter on the simulated cluster (consensus/arbiter/README.md). */
 #include "tests/scenario/scenario.h"
 
 enum { W = 2, LOG_SLOTS = 400 };

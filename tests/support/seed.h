@@ -1,4 +1,4 @@
-/* tests/support/seed.h: the seed of a random test (docs/TESTING.md, "Seeds").
+/* tests/support/seed.h: the seed of a random test (tests/README.md, "Seeds").
  *
  * A test never draws its own seed, because its result would then depend on chance. */
 #ifndef TESTS_SUPPORT_SEED_H

@@ -1,6 +1,6 @@
 /* volumes/docker/name_cache.h: the names of the volumes, as empty files in the local directory
  * @dir. The plugin replies from them while paxfs is not available; see "Outages" in
- * docs/internals/volumes.md. They survive a reboot, because the mount may fail at boot.
+ * volumes/README.md. They survive a reboot, because the mount may fail at boot.
  *
  * Any thread. Names must be valid. Errors are logged. */
 #ifndef VOLUMES_DOCKER_NAME_CACHE_H

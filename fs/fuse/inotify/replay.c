@@ -270,7 +270,7 @@ int replay_prepare_arrival(struct replay *r, struct replay_item *item)
     return attr.ino == item->ino ? vacate(r, item, &attr) : -ENOENT;
 }
 
-/* docs/internals/inotify.md explains the order of the two events. */
+/* fs/fuse/inotify/README.md explains the order of the two events. */
 int replay_arrival(struct replay *r, struct replay_item *item)
 {
     int rc = replay_prepare_arrival(r, item);

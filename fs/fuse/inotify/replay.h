@@ -1,4 +1,4 @@
-/* fs/fuse/inotify/replay.h: raises inotify events on a mount (docs/internals/inotify.md).
+/* fs/fuse/inotify/replay.h: raises inotify events on a mount (fs/fuse/inotify/README.md).
  *
  * The functions block, so they need a thread of their own. frontend_stop() waits for
  * replay_close(). */

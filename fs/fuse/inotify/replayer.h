@@ -1,5 +1,5 @@
 /* fs/fuse/inotify/replayer.h: the process `paxfs-notify`, whose system calls on the mount make the
- * kernel raise inotify events (docs/internals/inotify.md).
+ * kernel raise inotify events (fs/fuse/inotify/README.md).
  *
  * It is not a thread, because a thread that waits for a FUSE reply would keep a killed daemon from
  * exiting. Each of its calls that could change a file has one of the reserved arguments below. No

@@ -1,4 +1,4 @@
-/* fs/fuse/locks/exclusive.h: the mount's part in exclusive quotas (docs/internals/quotas.md).
+/* fs/fuse/locks/exclusive.h: the mount's part in exclusive quotas (node/quota/README.md).
  * fs/fuse/locks/drain.h prepares a take or a release. */
 #ifndef FS_FUSE_LOCKS_EXCLUSIVE_H
 #define FS_FUSE_LOCKS_EXCLUSIVE_H

@@ -4,7 +4,7 @@
  * SQLite and LMDB write files that they do not lock, and share memory among the processes of a
  * host. When one of their locks is revoked or broken, the mount therefore *retires* those files:
  * their open descriptors fail until they are closed, and the next open gets a new node ID, and so
- * its own pages. fs/fuse/locks/database_guard.h refuses the calls. See docs/internals/sqlite.md. */
+ * its own pages. fs/fuse/locks/database_guard.h refuses the calls. See docs/internals/locks.md. */
 #ifndef FS_FUSE_LOCKS_LOST_DATABASES_H
 #define FS_FUSE_LOCKS_LOST_DATABASES_H
 

@@ -1,4 +1,4 @@
-/* fs/fuse/ops/early.h: the mount's part in early changes (docs/internals/early-changes.md). It
+/* fs/fuse/ops/early.h: the mount's part in early changes (docs/internals/write-behind.md). It
  * marks the changes that may return early, and reacts when the node reports one as refused.
  * Worker threads. */
 #ifndef FS_FUSE_OPS_EARLY_H

@@ -8,7 +8,7 @@
  * 2. A write that may complete a commit frame waits for a majority, and returns the error of the
  *    earlier ones, because SQLite ignores the error of an unlock.
  *
- * See docs/internals/sqlite.md. Measured gain: commits of 20 indexed rows are 5 times as fast. */
+ * See docs/internals/locks.md. Measured gain: commits of 20 indexed rows are 5 times as fast. */
 #ifndef FS_FUSE_SQLITE_FRAMES_H
 #define FS_FUSE_SQLITE_FRAMES_H
 

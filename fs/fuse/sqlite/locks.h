@@ -2,7 +2,7 @@
  *
  * These locks only order the processes of the one host that has the database open. A request is
  * granted locally if that is clearly safe. Every other request takes the replicated path, once no
- * local lock is in its way. See docs/internals/sqlite.md.
+ * local lock is in its way. See docs/internals/locks.md.
  *
  * Measured gain: queries are 5 to 9 times as fast. */
 #ifndef FS_FUSE_SQLITE_LOCKS_H

@@ -3,7 +3,7 @@
  * Only one host gets the open lock on FILE-shm (fs/fuse/locks/host_memory.h), but SQLite calls no
  * busy handler for that lock. It does for its first lock on the main file, so the mount delays or
  * refuses that lock while another host has the database. This is no safety rule: a connection that
- * passes by mistake is still refused the open lock. See docs/internals/sqlite.md. */
+ * passes by mistake is still refused the open lock. See docs/internals/locks.md. */
 #ifndef FS_FUSE_SQLITE_TURNS_H
 #define FS_FUSE_SQLITE_TURNS_H
 

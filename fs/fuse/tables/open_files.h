@@ -1,5 +1,5 @@
 /* fs/fuse/tables/open_files.h: the open files of a mount, for close events
- * (docs/internals/inotify.md) and access times.
+ * (fs/fuse/inotify/README.md) and access times.
  *
  * A file counts as open from its OPEN request until its RELEASE, which the kernel sends after the
  * last descriptor and the last mapping have gone. The table follows the messages of the device,

@@ -3,7 +3,7 @@
  * A direct write bypasses the page cache. While it is in progress, a mapping can modify a page that
  * still has the bytes from before the write, and the kernel writes that page back whole. This table
  * lists the requests in progress by their byte ranges, and applies these rules to those that
- * overlap (docs/internals/mappings.md):
+ * overlap (docs/internals/kernel-cache.md):
  *
  * 1. A writeback and another change take effect in the order of their arrival.
  * 2. From the success of a direct change until its pages are dropped, a writeback receives that

@@ -1,4 +1,4 @@
-/* fs/fuse/tables/replay_state.h: the replay in progress (docs/internals/inotify.md), which the
+/* fs/fuse/tables/replay_state.h: the replay in progress (fs/fuse/inotify/README.md), which the
  * replay thread shares with the threads that serve requests. */
 #ifndef FS_REPLAY_STATE_H
 #define FS_REPLAY_STATE_H

@@ -1,5 +1,5 @@
 /* fs/store/catch_up/diff.h: brings an old store up to date by transferring only the records that
- * differ from a donor's. docs/internals/catch-up.md describes the exchange.
+ * differ from a donor's. node/transfer/README.md describes the exchange.
  *
  * The receiver produces questions, and the donor answers them from one snapshot of its store. The
  * caller carries the bytes. The differences are collected in a file (spool.h) while the receiver's

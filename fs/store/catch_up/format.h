@@ -1,5 +1,5 @@
 /* fs/store/catch_up/format.h: the encoding of questions and answers
- * (docs/internals/catch-up.md). */
+ * (node/transfer/README.md). */
 #ifndef FS_DIFF_FORMAT_H
 #define FS_DIFF_FORMAT_H
 

@@ -1,5 +1,5 @@
 /* fs/store/read/writers.h: the hosts that have written a file and have not reported its close, and
- * the hosts that want close events (docs/internals/inotify.md).
+ * the hosts that want close events (fs/fuse/inotify/README.md).
  *
  * The records are not charged, so that they never make a
  * write fail. Functions return 0 or -errno. */

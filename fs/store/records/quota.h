@@ -5,7 +5,7 @@
  * counter. A removed quota stays as a link to its parent until no inode refers to it.
  *
  * The records are in the `orphans` tree, have no versions in snapshots, and are not cached.
- * docs/internals/quotas.md has the rules. Functions return 0 or -errno unless stated otherwise. */
+ * node/quota/README.md has the rules. Functions return 0 or -errno unless stated otherwise. */
 #ifndef FS_QUOTA_H
 #define FS_QUOTA_H
 

@@ -1,5 +1,5 @@
 /* fs/store/stub_transfer/stub_stream.h: the state of a full store as a stream of records, with
- * stubs in place of chunks, from which a light store is built. See docs/internals/light-members.md.
+ * stubs in place of chunks, from which a light store is built. See node/light/README.md.
  *
  * Functions return 0; -EBADMSG if the store or the stream is corrupt; or another -errno. Any thread
  * except the store thread. */

@@ -1,4 +1,4 @@
-"""A light member reads every kind of data through its cache: docs/internals/light-members.md."""
+"""A light member reads every kind of data through its cache: node/light/README.md."""
 import errno, mmap, os, shutil
 
 import outages, trees

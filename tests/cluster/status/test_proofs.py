@@ -1,4 +1,4 @@
-"""The disk and link tests behind "may fail": docs/internals/proofs.md."""
+"""The disk and link tests behind "may fail": rpc/proof/README.md."""
 import contextlib, fcntl, itertools, os, shutil, signal, struct, time
 
 from files import MIB, read

@@ -1,4 +1,4 @@
-/* tests/support/random/reached.h: the minimums of a random test (docs/TESTING.md, "Minimums").
+/* tests/support/random/reached.h: the minimums of a random test (tests/README.md, "Minimums").
  *
  * A random test also passes if its histories no longer contain the situations that it was written
  * for. So it counts those situations, states a minimum for each, and fails unless reached_all(). */

@@ -1,4 +1,4 @@
-/* The simulated arbiter's daemon, and the checks of its rules (docs/internals/arbiter.md). */
+/* The simulated arbiter's daemon, and the checks of its rules (consensus/arbiter/README.md). */
 #include <inttypes.h>
 
 #include "consensus/paxos_node.h"

@@ -1,4 +1,4 @@
-/* Simulated light members, and the checks of their rules (docs/internals/light-members.md).
+/* Simulated light members, and the checks of their rules (node/light/README.md).
  * Their copies of other hosts' commands count as lacking data, so no such copy may leave them. */
 #include "consensus/paxos_node.h"
 #include "tests/support/simulator/cluster_internal.h"

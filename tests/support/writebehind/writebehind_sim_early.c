@@ -1,4 +1,4 @@
-/* The mount option `relaxed` on the simulated host (docs/internals/early-changes.md). Writes and
+/* The mount option `relaxed` on the simulated host (docs/internals/write-behind.md). Writes and
  * changes of attributes may return before their slots pass, and a skipped change counts as having a
  * slot. In addition to the checks of the other files:
  *

@@ -1,4 +1,4 @@
-/* The rules of late changes (docs/internals/early-changes.md). Each test begins after OTHER has
+/* The rules of late changes (docs/internals/write-behind.md). Each test begins after OTHER has
  * ended the generation in which LATE had claimed `dir`. */
 #include <criterion/criterion.h>
 
