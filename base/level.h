@@ -44,6 +44,14 @@ enum {
     LEVEL_SETTLING = LEVEL_BEGUN,
     /* The writeback of a mapping names the bytes that it changes, and leaves the others. */
     LEVEL_MASKED_WRITES = LEVEL_BEGUN,
+    /* A rule of the schedule can be automatic, and its snapshots then yield their space and their
+     * places (fs/store/read/automatic_snapshots.h). */
+    LEVEL_AUTOMATIC_SNAPSHOTS = LEVEL_BEGUN,
+    /* The daemon has removed volumes purged for a change that lacks space, and the services no
+     * longer purge them in advance. */
+    LEVEL_YIELDING_VOLUMES = LEVEL_BEGUN,
+    /* fallocate() reserves its range (fs/store/preallocation/preallocation.h). */
+    LEVEL_PREALLOCATION = LEVEL_BEGUN,
     /* The highest feature level that users run. */
     LEVEL_FINISHED = LEVEL_FLOOR,
 };

@@ -5,14 +5,6 @@
 
 #include <stddef.h>
 
-#include "base/level.h"
-
-enum {
-    /* A rule of the schedule can be automatic, and its snapshots then yield their space and their
-     * places (fs/store/read/automatic_snapshots.h). */
-    LEVEL_AUTOMATIC_SNAPSHOTS = LEVEL_BEGUN,
-};
-
 enum {
     TREE_SNAPSHOTS_MAX = 1024,
     TREE_SNAPSHOT_NAME_MAX = 100,     /* bytes */

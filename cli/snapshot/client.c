@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"

@@ -2,6 +2,7 @@
 #include <linux/falloc.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_preallocation.h"
 #include "fs/apply/apply_quota.h"

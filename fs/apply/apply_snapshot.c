@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_setting.h"
 #include "fs/apply/apply_space.h"

@@ -74,8 +74,6 @@ int apply_check_free_space(const struct apply *a, uint64_t growth)
 {
     const struct meta *m = &a->s->meta;
     struct holder_table t;
-    if (automatic_snapshots_remain(&a->s->snapshots->totals))
-        return apply_check_space(a, growth);
     int rc = holder_table_get(a->s, &t);
     if (rc)
         return rc;

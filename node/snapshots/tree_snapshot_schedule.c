@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/read/room_query.h"

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/volume_layout.h"
 #include "mount-helper/holder/holding.h"

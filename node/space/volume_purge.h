@@ -11,14 +11,7 @@
 #ifndef NODE_SPACE_VOLUME_PURGE_H
 #define NODE_SPACE_VOLUME_PURGE_H
 
-#include "base/level.h"
 #include "node/host/host.h"
-
-enum {
-    /* The daemon has removed volumes purged for a change that lacks space, and the services no
-     * longer purge them in advance. */
-    LEVEL_YIELDING_VOLUMES = LEVEL_BEGUN,
-};
 
 /* The facts on which the result of a purge depends. */
 struct purge_inputs {

@@ -23,12 +23,8 @@
 #ifndef FS_STORE_PREALLOCATION_H
 #define FS_STORE_PREALLOCATION_H
 
-#include "base/level.h"
 #include "fs/store/chunk.h"
 #include "fs/store/inode.h"
-
-/* fallocate() reserves its range (fs/store/preallocation/preallocation.h). */
-enum { LEVEL_PREALLOCATION = LEVEL_BEGUN };
 
 enum {
     KIND_PREALLOCATION = 0x31, /* in DB_ORPHANS: inode, end of the range -> its start */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fs/store/preallocation/preallocation.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/store/space.h"

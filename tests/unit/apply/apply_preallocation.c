@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/preallocation/preallocation.h"
 #include "tests/support/store_ops.h"

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/level.h"
 #include "fs/store/preallocation/preallocation.h"
 #include "fs/store/space.h"
 #include "fs/store/records/state.h"

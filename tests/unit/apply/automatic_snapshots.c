@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fs/store/read/automatic_snapshots.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/room_query.h"
