@@ -194,10 +194,10 @@ def they_yield_before_space_is_low_and_a_reader_gets_an_error(c):
 def a_call_that_needs_their_space_before_the_leader_acts_waits_for_it(c):
     size = small(c).status(1)["space"]["capacity"] * 55 // 100
     write(c.mnt(1, "build"), os.urandom(size))
-    turn_on(c)
+    names = turn_on(c)
     os.unlink(c.mnt(1, "build"))
     wait_until(lambda: c.status(1)["snapshots"]["held_bytes"] >= size, 20, "they hold the deleted file")
-    check(len(automatic(c)) == 2, "they yielded although there was room")
+    check(set(names) <= set(automatic(c)), "they yielded although there was room")
     with open(c.mnt(c.follower(), "download"), "wb") as f:
         os.posix_fallocate(f.fileno(), 0, size)
 
