@@ -94,6 +94,9 @@ static bool is_awaited(void *volume_purge, const struct command *change)
     p->now.bytes = bytes_for(&c, change->size);
     if (p->now.bytes >= p->capacity)
         return false;
+    /* ENOSPC also means that the file has too many extended attributes. */
+    if (c.op == FS_SETXATTR && p->now.bytes <= p->free_bytes)
+        return false;
     return p->is_running || (!is_futile(p) && begin(p));
 }
 
@@ -118,6 +121,7 @@ void volume_purge_update(struct volume_purge *p, struct host *h, struct store_re
     p->work = look_up(reader, p->root, WORK_DIR).ino;
     p->reserve = look_up(reader, p->root, RESERVE_FILE).ino;
     p->capacity = usage.capacity;
+    p->free_bytes = usage.capacity - MIN(usage.capacity, store_usage_used(&usage));
     p->now = (struct purge_inputs){.trash_slot = trash.slot, .snapshot_count = totals.count};
     h->clients.awaits_last_resort = is_awaited;
     h->clients.last_resort_context = p;

@@ -21,6 +21,7 @@ struct purge_inputs {
 
 struct volume_purge {
     uint64_t root, trash, work, reserve, capacity; /* inodes, or 0; as of the last update */
+    uint64_t free_bytes;                           /* as of the last update */
     struct purge_inputs now, latest;               /* `latest`: of the latest process */
     bool is_running;
     int output;         /* of that process, while it runs */

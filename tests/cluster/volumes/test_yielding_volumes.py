@@ -7,6 +7,7 @@ from files import MIB, errno_of, read
 from full_disks import fill_completely, small
 from harness import PAXFS, check, run, test, wait_until
 from snapshots import snapshot, snapshot_names
+from unconfirmed import Call
 from volumes import Service, create_with_file, data, equal, purges_in, removed, volume, write
 
 
@@ -93,3 +94,18 @@ def no_volume_is_purged_for_a_call_that_it_cannot_help(c):
     run(PAXFS, "snapshot", "delete", "holds-it", "--state", c.state(1))
     append(c.mnt(1, "big"), 6 * MIB)
     equal(removed(c), [])
+
+
+@test(nodes=1, up=False, unfinished=True)
+def too_many_extended_attributes_are_refused_and_cost_no_volume(c):
+    def add_attributes():
+        for number in range(100):
+            os.setxattr(path, "user.%d" % number, bytes(30000))
+
+    remove_volumes(small(c), ["kept"], 10 * MIB)
+    path = c.mnt(1, "file")
+    equal(write(path), 0)
+    Call("setxattr", add_attributes).check_fails(errno.ENOSPC)
+    use_up(c, c.mnt(1, "big"), 2 * MIB)
+    Call("setxattr on a nearly full filesystem", add_attributes).check_fails(errno.ENOSPC)
+    equal(removed(c), ["kept"])
