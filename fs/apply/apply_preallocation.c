@@ -39,6 +39,10 @@ int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, uin
         return rc;
     if (!space_fits(a->s->meta.space, SPACE_MAX, plan.growth))
         return ENOSPC;
+    /* A lack of space costs snapshots and removed volumes, so the quota refuses first. */
+    rc = apply_quota_check_allocation(a, inode, plan.cost.blocks * 512);
+    if (rc)
+        return rc;
     /* On a full filesystem, the record for bytes that are all stored is paid like a mapping. */
     bool is_stored = plan.growth + growth == SPACE_PREALLOCATION && plan.cost.space == 0;
     rc = (is_stored ? apply_check_mapped_space : apply_check_space)(a, plan.growth + growth);

@@ -66,7 +66,7 @@ int apply_quota_check_copy(struct apply *a, const struct inode *inode, uint64_t 
                            uint64_t size, const struct quota_source *source);
 /* Checks that @inode can grow by @bytes. */
 int apply_quota_check_preallocation(struct apply *a, const struct inode *inode, uint64_t bytes);
-/* Below LEVEL_PREALLOCATION: checks that @inode could grow by @bytes now. Nothing is reserved. */
+/* Checks only the limits: whether @inode could grow by @bytes now. Changes nothing. */
 int apply_quota_check_allocation(struct apply *a, const struct inode *inode, uint64_t bytes);
 /* Checks that @inode may get an additional name in @dir, and updates its quota. EXDEV: it has a
  * name in a different quota. */

@@ -87,6 +87,8 @@ def no_volume_is_purged_for_a_call_that_it_cannot_help(c):
     use_up(c, c.mnt(1, "big"), 4 * MIB)
     with open(c.mnt(1, "allocated"), "wb") as f:
         equal(errno_of(os.posix_fallocate, f.fileno(), 0, 30 * MIB), errno.ENOSPC)
+    with open(data(c, 1, "limited", "f"), "r+b") as f:
+        equal(errno_of(os.posix_fallocate, f.fileno(), 0, 8 * MIB), errno.EDQUOT)
     equal(removed(c), ["free", "held"])
 
     fill_completely(c.mnt(1, "big"))

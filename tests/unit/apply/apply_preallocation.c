@@ -141,6 +141,14 @@ Test(preallocation, lets_appends_succeed_in_a_full_quota)
     cr_expect_eq(op_write(&f, file, 0, data, 1, FS_WRITE_APPEND).error, EDQUOT);
 }
 
+Test(preallocation, beyond_its_quota_asks_for_no_space)
+{
+    cr_assert_eq(set_quota(dir, SIZE), 0);
+    fill();
+    cr_expect_eq(op_fallocate(&f, file, 0, SIZE + 1, 0).error, EDQUOT);
+    cr_expect_eq(op_fallocate(&f, file, 0, SIZE, 0).error, ENOSPC);
+}
+
 Test(preallocation, counts_each_byte_once_whether_it_is_stored_or_named_again)
 {
     made(op_write(&f, file, CHUNK, data, CHUNK + 100, 0));
