@@ -383,7 +383,12 @@ static int cut_range(struct store *s, struct inode *inode, struct extent range, 
     rc = remove_range(s, inode, range);
     if (rc == 0)
         rc = insert_range(s, inode, (struct extent){range.start, y->extent.start});
-    return rc ? rc : insert_range(s, inode, (struct extent){y->extent.end, range.end});
+    if (rc == 0)
+        rc = insert_range(s, inode, (struct extent){y->extent.end, range.end});
+    /* preallocation_remove_some() may have left the space of other ranges for the last one. */
+    if (inode->attr.nlink == 0 && inode->preallocated.ranges == 0)
+        refund(s, inode, inode->preallocated.cost);
+    return rc;
 }
 
 /* Removes ranges without counting their chunks, while *@deletions remain. */

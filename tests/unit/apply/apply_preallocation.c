@@ -216,6 +216,22 @@ Test(preallocation, ends_with_a_file_that_has_more_ranges_than_a_slot_deletes)
     cr_expect(space() == empty_space && f.store->meta.bytes == 0);
 }
 
+Test(preallocation, ends_in_a_hole_that_is_punched_while_its_file_is_being_freed)
+{
+    const uint64_t ino = new_file("ranges");
+    for (uint64_t i = 0; i < 10; i++)
+        made(op_fallocate(&f, ino, 2 * i * SIZE, SIZE, 0));
+    store_fixture_limit(&f, 3);
+    cr_assert_eq(op_unlink(&f, dir, "ranges").error, 0);
+    cr_assert_eq(op_forget(&f, ino).error, 0);
+    cr_assert_eq(op_reap(&f, 3).error, 0);
+    made(op_fallocate(&f, ino, 0, 20 * SIZE, PUNCH));
+    cr_expect_eq(bytes_of(ino), 0);
+    cr_assert_eq(count_problems(), 0);
+    reap();
+    cr_expect(space() == empty_space && f.store->meta.bytes == 0);
+}
+
 Test(preallocation, moves_to_another_quota_with_its_file)
 {
     const uint64_t other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
