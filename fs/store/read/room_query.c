@@ -102,9 +102,10 @@ int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64
         rc = ordinary_snapshot_newest(r->s, r->txn, &newest);
     if (rc)
         return rc;
+    const bool is_whole = start == 0 && end == inode.attr.size;
     *room = (struct store_file_room){.quota = q.id ? q.root : 0,
                                      .is_new = watermark_is_new_id(&newest.watermark, ino),
-                                     .freed = start ? 0 : inode.preallocated.cost.space,
+                                     .freed = is_whole ? inode.preallocated.cost.space : 0,
                                      .next = start};
     return examine_chunks(r, inode.data, tree_snapshot_slot(&newest), end, room);
 }

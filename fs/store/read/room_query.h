@@ -25,7 +25,8 @@ struct store_file_room {
     uint64_t freed_shared;
     uint64_t references; /* the examined chunks that are already shared, so a copy costs less */
 };
-/* Examines @ino, and a bounded number of its chunks that start from @start to before @end. */
+/* Examines @ino, and a bounded number of its chunks that start from @start to before @end. Its
+ * preallocated space counts as freed only if that range is the whole file. */
 int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64_t end,
                     struct store_file_room *room);
 

@@ -11,6 +11,7 @@
 #include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/preallocation/preallocation.h"
+#include "fs/store/read/room_query.h"
 #include "tests/support/store_ops.h"
 
 enum {
@@ -230,6 +231,18 @@ Test(preallocation, ends_in_a_hole_that_is_punched_while_its_file_is_being_freed
     cr_assert_eq(count_problems(), 0);
     reap();
     cr_expect(space() == empty_space && f.store->meta.bytes == 0);
+}
+
+Test(preallocation, is_predicted_to_be_freed_only_with_the_whole_file)
+{
+    struct store_file_room first_chunk, whole;
+    made(op_fallocate(&f, file, 0, SIZE, 0));
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_expect_eq(store_file_room(f.reader, file, 0, CHUNK, &first_chunk), 0);
+    cr_expect_eq(store_file_room(f.reader, file, 0, SIZE, &whole), 0);
+    store_read_end(f.reader);
+    cr_expect_eq(first_chunk.freed, 0);
+    cr_expect_eq(whole.freed, space() - empty_space);
 }
 
 Test(preallocation, moves_to_another_quota_with_its_file)
