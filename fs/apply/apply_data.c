@@ -441,14 +441,10 @@ static bool preallocates(const struct apply *a)
            !(a->c->mode & FALLOC_FL_PUNCH_HOLE);
 }
 
-/* Finds the space that snapshots and copies keep of those chunks of @e that remain preallocated. A
- * punched hole has such a chunk only at its end. */
+/* Finds the space that snapshots and copies keep of the last chunk of the punched hole @e, if that
+ * chunk remains preallocated. */
 static int find_kept(struct apply *a, const struct inode *inode, struct extent e, uint64_t *kept)
 {
-    if (!may_be_shared(a) || e.start >= inode->attr.size)
-        return 0;
-    if (preallocates(a))
-        return preallocation_add_kept(a->s, inode, e, kept);
     size_t size, part = e.end % CHUNK_SIZE;
     int rc = preallocation_in_chunk(a->s, a->s->txn, inode, e.end / CHUNK_SIZE, &size);
     if (rc || size <= part)
@@ -460,13 +456,14 @@ static int find_kept(struct apply *a, const struct inode *inode, struct extent e
 static int zero_range(struct apply *a, struct inode *inode, struct extent e)
 {
     uint64_t kept = 0, stored_end = e.end < inode->attr.size ? e.end : inode->attr.size;
-    int rc = find_kept(a, inode, e, &kept);
+    const bool replaces_shared = may_be_shared(a) && e.start < inode->attr.size;
+    int rc = replaces_shared && !preallocates(a) ? find_kept(a, inode, e, &kept) : 0;
     if (rc == 0)
-        rc = check_hole_room(a, inode, e.start, stored_end, preallocates(a) ? 0 : kept);
+        rc = check_hole_room(a, inode, e.start, stored_end, kept);
     if (rc == 0)
         rc = check_punch(a, inode, e.start, stored_end);
     if (rc == 0 && preallocates(a))
-        rc = apply_preallocate(a, inode, e, kept);
+        rc = apply_preallocate(a, inode, e, replaces_shared);
     if (rc == 0 && (a->c->mode & FALLOC_FL_PUNCH_HOLE))
         rc = apply_release_preallocation(a, inode, e);
     if (rc == 0)
@@ -494,7 +491,7 @@ int apply_fallocate(struct apply *a)
     if (a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE))
         rc = zero_range(a, &inode, e);
     else
-        rc = preallocates(a) ? apply_preallocate(a, &inode, e, 0) : check_allocation(a, &inode);
+        rc = preallocates(a) ? apply_preallocate(a, &inode, e, false) : check_allocation(a, &inode);
     if (rc)
         return rc;
     /* The kernel does so too, if it knows the mode: a chmod of another host may have been since. */

@@ -24,7 +24,7 @@ static int continue_later(struct apply *a, struct inode *inode)
     return rc ? rc : ERESTART;
 }
 
-int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, uint64_t growth)
+int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, bool replaces_shared)
 {
     if (a->term) /* a write buffer does not know the free space */
         return ERESTART;
@@ -37,16 +37,22 @@ int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, uin
     int rc = preallocation_plan(a->s, inode, request, &plan);
     if (rc)
         return rc;
+    /* This looks at every chunk of @e, so the earlier steps must not repeat it. */
+    const bool is_last_step = plan.range.end >= e.end;
+    uint64_t kept = 0;
+    rc = is_last_step && replaces_shared ? preallocation_add_kept(a->s, inode, e, &kept) : 0;
+    if (rc)
+        return rc;
     if (!space_fits(a->s->meta.space, SPACE_MAX, plan.growth))
         return ENOSPC;
     /* On a full filesystem, the record for bytes that are all stored is paid like a mapping. */
-    bool is_stored = plan.growth + growth == SPACE_PREALLOCATION && plan.cost.space == 0;
-    rc = (is_stored ? apply_check_mapped_space : apply_check_space)(a, plan.growth + growth);
+    bool is_stored = plan.growth + kept == SPACE_PREALLOCATION && plan.cost.space == 0;
+    rc = (is_stored ? apply_check_mapped_space : apply_check_space)(a, plan.growth + kept);
     if (rc == 0)
         rc = apply_quota_check_preallocation(a, inode, plan.cost.blocks * 512);
     if (rc == 0)
         rc = preallocation_add(a->s, inode, &plan);
-    return rc == 0 && plan.range.end < e.end ? continue_later(a, inode) : rc;
+    return rc == 0 && !is_last_step ? continue_later(a, inode) : rc;
 }
 
 int apply_release_preallocation(struct apply *a, struct inode *inode, struct extent e)

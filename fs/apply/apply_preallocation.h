@@ -9,8 +9,9 @@
 #include "fs/apply/apply.h"
 #include "fs/store/preallocation/preallocation.h"
 
-/* Preallocates @e, if there is room for it and for @growth bytes more. The caller puts @inode. */
-int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, uint64_t growth);
+/* Preallocates @e, if there is room for it. @replaces_shared: the command then replaces the chunks
+ * of @e, whose space snapshots or copies may keep. The caller puts @inode. */
+int apply_preallocate(struct apply *a, struct inode *inode, struct extent e, bool replaces_shared);
 /* Ends the preallocation of @e. The caller puts @inode, and must not refuse the command later. */
 int apply_release_preallocation(struct apply *a, struct inode *inode, struct extent e);
 /* Lowers *@growth, which a write of @e causes, by the space that is preallocated for it. */

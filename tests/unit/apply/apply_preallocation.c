@@ -12,6 +12,7 @@
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/preallocation/preallocation.h"
 #include "fs/store/read/room_query.h"
+#include "fs/store/space.h"
 #include "tests/support/store_ops.h"
 
 enum {
@@ -349,19 +350,37 @@ static int repeat(const struct fs_command *c)
     return slots;
 }
 
-Test(preallocation, takes_several_slots_to_count_many_chunks)
+static void write_tiny_chunks(uint64_t count)
 {
-    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
     store_fixture_begin(&f);
     for (uint64_t i = 0; i < count; i++)
         made(op_write(&f, file, i * CHUNK, data, 1, 0));
     store_fixture_commit(&f);
+}
+
+Test(preallocation, takes_several_slots_to_count_many_chunks)
+{
+    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
+    write_tiny_chunks(count);
     cr_expect_eq(repeat(&(struct fs_command){.op = FS_FALLOCATE, .ino = file, .size = size}), 2);
     cr_expect_eq(bytes_of(file), size);
     const struct fs_command cut = {.op = FS_SETATTR, .ino = file, .set = FS_SET_SIZE, .size = 100};
     cr_expect_eq(repeat(&cut), 2);
     reap();
     cr_expect_eq(bytes_of(file), 4096);
+}
+
+Test(preallocation, of_many_zeroed_chunks_counts_what_a_snapshot_keeps_in_its_last_slot)
+{
+    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
+    const uint64_t holes = count * (space_of_chunk(CHUNK) - space_of_chunk(1));
+    write_tiny_chunks(count);
+    snapshot();
+    cr_assert_eq(op_set_capacity(&f, space() + holes + CHUNK).error, 0);
+    cr_expect_eq(op_fallocate(&f, file, 0, size, ZERO).error, ERESTART);
+    cr_expect_eq(op_fallocate(&f, file, 0, size, ZERO).error, ENOSPC);
+    cr_assert_eq(op_set_capacity(&f, 0).error, 0);
+    made(op_fallocate(&f, file, 0, size, ZERO));
 }
 
 Test(preallocation, with_a_wrong_amount_is_found_by_fsck)
