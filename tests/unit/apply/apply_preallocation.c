@@ -11,6 +11,8 @@
 #include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/preallocation/preallocation.h"
+#include "fs/store/read/room_query.h"
+#include "fs/store/space.h"
 #include "tests/support/store_ops.h"
 
 enum {
@@ -224,6 +226,34 @@ Test(preallocation, ends_with_a_file_that_has_more_ranges_than_a_slot_deletes)
     cr_expect(space() == empty_space && f.store->meta.bytes == 0);
 }
 
+Test(preallocation, ends_in_a_hole_that_is_punched_while_its_file_is_being_freed)
+{
+    const uint64_t ino = new_file("ranges");
+    for (uint64_t i = 0; i < 10; i++)
+        made(op_fallocate(&f, ino, 2 * i * SIZE, SIZE, 0));
+    store_fixture_limit(&f, 3);
+    cr_assert_eq(op_unlink(&f, dir, "ranges").error, 0);
+    cr_assert_eq(op_forget(&f, ino).error, 0);
+    cr_assert_eq(op_reap(&f, 3).error, 0);
+    made(op_fallocate(&f, ino, 0, 20 * SIZE, PUNCH));
+    cr_expect_eq(bytes_of(ino), 0);
+    cr_assert_eq(count_problems(), 0);
+    reap();
+    cr_expect(space() == empty_space && f.store->meta.bytes == 0);
+}
+
+Test(preallocation, is_predicted_to_be_freed_only_with_the_whole_file)
+{
+    struct store_file_room first_chunk, whole;
+    made(op_fallocate(&f, file, 0, SIZE, 0));
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_expect_eq(store_file_room(f.reader, file, 0, CHUNK, &first_chunk), 0);
+    cr_expect_eq(store_file_room(f.reader, file, 0, SIZE, &whole), 0);
+    store_read_end(f.reader);
+    cr_expect_eq(first_chunk.freed, 0);
+    cr_expect_eq(whole.freed, space() - empty_space);
+}
+
 Test(preallocation, moves_to_another_quota_with_its_file)
 {
     const uint64_t other = made(op_mkdir(&f, FS_ROOT_INO, "other", 0777));
@@ -328,19 +358,37 @@ static int repeat(const struct fs_command *c)
     return slots;
 }
 
-Test(preallocation, takes_several_slots_to_count_many_chunks)
+static void write_tiny_chunks(uint64_t count)
 {
-    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
     store_fixture_begin(&f);
     for (uint64_t i = 0; i < count; i++)
         made(op_write(&f, file, i * CHUNK, data, 1, 0));
     store_fixture_commit(&f);
+}
+
+Test(preallocation, takes_several_slots_to_count_many_chunks)
+{
+    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
+    write_tiny_chunks(count);
     cr_expect_eq(repeat(&(struct fs_command){.op = FS_FALLOCATE, .ino = file, .size = size}), 2);
     cr_expect_eq(bytes_of(file), size);
     const struct fs_command cut = {.op = FS_SETATTR, .ino = file, .set = FS_SET_SIZE, .size = 100};
     cr_expect_eq(repeat(&cut), 2);
     reap();
     cr_expect_eq(bytes_of(file), 4096);
+}
+
+Test(preallocation, of_many_zeroed_chunks_counts_what_a_snapshot_keeps_in_its_last_slot)
+{
+    const uint64_t count = SLOT_STEPS_MAX + 10, size = count * CHUNK;
+    const uint64_t holes = count * (space_of_chunk(CHUNK) - space_of_chunk(1));
+    write_tiny_chunks(count);
+    snapshot();
+    cr_assert_eq(op_set_capacity(&f, space() + holes + CHUNK).error, 0);
+    cr_expect_eq(op_fallocate(&f, file, 0, size, ZERO).error, ERESTART);
+    cr_expect_eq(op_fallocate(&f, file, 0, size, ZERO).error, ENOSPC);
+    cr_assert_eq(op_set_capacity(&f, 0).error, 0);
+    made(op_fallocate(&f, file, 0, size, ZERO));
 }
 
 Test(preallocation, with_a_wrong_amount_is_found_by_fsck)
