@@ -179,6 +179,12 @@ static int find_new_place(struct restore *r, const char *to)
     return place_find_new(mount[0] ? given_path_of_new(to, mount, full) : to, &r->target);
 }
 
+/* Such a path can come from "$EMPTY/" or "$EMPTY/.". */
+static bool is_bare_root(const char *path)
+{
+    return path[0] == '/' && !path[strspn(path, "/.")];
+}
+
 /* @source is the name of a snapshot, or the path of a previous version. */
 static int find_places(struct restore *r, const char *source, const char *path, const char *to,
                        bool is_in_place)
@@ -195,7 +201,7 @@ static int find_places(struct restore *r, const char *source, const char *path, 
     else if (!is_in_mount || !r->source.mount_size)
         complain("%s is not below a paxfs mount point; give the file's path in the mount",
                  is_in_mount ? source : path);
-    else if (is_in_place && !path[strspn(path, "/")]) /* as from "$EMPTY/" */
+    else if (is_in_place && !place_name(&r->target)[0] && is_bare_root(path))
         complain("%s would be the whole filesystem; to restore that, give its mount point, %s",
                  path, r->target.path);
     else if (r->target.is_read_only)

@@ -122,6 +122,8 @@ def a_path_with_a_meaning_on_the_host_keeps_it(c):
     restore = "snapshot", "restore", "s"
     for arguments, message in (((*restore, "/www"), "select one with --state"),
                                ((*restore, "/", "--in-place", *state), "give its mount point"),
+                               ((*restore, "/.", "--in-place", *state), "give its mount point"),
+                               ((*restore, "//./", "--in-place", *state), "give its mount point"),
                                ((*restore, "/etc", *state), "not below a paxfs mount point"),
                                ((*restore, "www", *state), "not below a paxfs mount point"),
                                ((*restore, "/www/../../x", *state), "not below a paxfs mount point"),
