@@ -127,6 +127,8 @@ static int refuse(const struct place *target, int rc)
     const char *remedy = "";
     if (rc == -EACCES || rc == -EPERM)
         remedy = ". You lack the right to move it; run the command as root, or use --to";
+    else if (rc == -EINVAL)
+        remedy = ". One version may contain the other; check both paths";
     else if (rc == -EXDEV)
         remedy = ". The two versions are in different quotas or mounts; repeat the command when "
                  "paxfs quota set has returned, or move the files with mv";
@@ -138,7 +140,7 @@ static int refuse(const struct place *target, int rc)
 static bool is_refusal(int rc)
 {
     return rc == -EACCES || rc == -EPERM || rc == -EXDEV || rc == -ENOENT || rc == -EBUSY ||
-           rc == -EROFS || rc == -ENOSPC || rc == -EDQUOT;
+           rc == -EROFS || rc == -ENOSPC || rc == -EDQUOT || rc == -EINVAL;
 }
 
 static int exchange(struct staging *s, const struct place *target)
