@@ -152,11 +152,20 @@ const char *given_path_anywhere(const char *given, const char *state, char out[P
                                                                : given;
 }
 
-const char *given_path_of_new(const char *given, const char *state, char out[PATH_MAX])
+static const char *directory_of(const char *path, char room[PATH_MAX])
 {
-    char copy[PATH_MAX];
+    snprintf(room, PATH_MAX, "%s", path);
+    return dirname(room);
+}
+
+const char *given_path_of_copy(const char *given, const char *original, const char *state,
+                               char out[PATH_MAX])
+{
+    char room[2][PATH_MAX];
     if (!given || keeps_meaning(given))
         return given;
-    snprintf(copy, sizeof copy, "%s", given);
-    return is_missing(dirname(copy)) ? given_path(given, state, out) : given;
+    const char *dir = directory_of(given, room[0]);
+    const bool is_beside =
+        strcmp(dir, directory_of(original, room[1])) == 0 && !keeps_meaning(original);
+    return is_beside || is_missing(dir) ? given_path(given, state, out) : given;
 }

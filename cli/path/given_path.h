@@ -24,8 +24,9 @@
 /* For a directory that may be on any filesystem, so that one on this host takes precedence. */
 [[nodiscard]] const char *given_path_anywhere(const char *given, const char *state,
                                               char out[PATH_MAX]);
-/* The same for a new file, whose directory must exist. */
-[[nodiscard]] const char *given_path_of_new(const char *given, const char *state,
-                                            char out[PATH_MAX]);
+/* The same for a new copy of @original, a file in paxfs as it was given. The directory of the copy
+ * must exist. If both paths name the same directory, the copy is beside the original. */
+[[nodiscard]] const char *given_path_of_copy(const char *given, const char *original,
+                                             const char *state, char out[PATH_MAX]);
 
 #endif

@@ -172,11 +172,11 @@ static int restore_previous(struct restore *r)
     return rc;
 }
 
-static int find_new_place(struct restore *r, const char *to)
+static int find_new_place(struct restore *r, const char *path, const char *to)
 {
     char full[PATH_MAX];
     const char *mount = FORMATTED("%.*s", (int)r->source.mount_size, r->source.path);
-    return place_find_new(mount[0] ? given_path_of_new(to, mount, full) : to, &r->target);
+    return place_find_new(mount[0] ? given_path_of_copy(to, path, mount, full) : to, &r->target);
 }
 
 /* Such a path can come from "$EMPTY/" or "$EMPTY/.". */
@@ -193,7 +193,7 @@ static int find_places(struct restore *r, const char *source, const char *path, 
         return -1;
     r->source = r->target;
     const bool is_in_mount = r->target.mount_size > 0;
-    if ((to && find_new_place(r, to) < 0) ||
+    if ((to && find_new_place(r, path, to) < 0) ||
         (!r->snapshot && place_find_given(source, r->state, &r->source) < 0))
         return -1;
     if (r->snapshot && !tree_snapshot_is_name(r->snapshot, strlen(r->snapshot)))

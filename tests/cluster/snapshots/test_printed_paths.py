@@ -68,6 +68,22 @@ def every_command_accepts_a_printed_path(c):
 
 
 @test(nodes=1)
+def a_copy_with_the_directory_of_a_printed_path_is_beside_it(c):
+    """The host has that directory too."""
+    original, local = c.mnt(1) + c.dir + "/file", c.dir + "/file.old"
+    os.makedirs(os.path.dirname(original))
+    write(original, b"old")
+    snapshot(c, 1, "create", "s")
+    paxfs("snapshot", "restore", "s", c.dir + "/file", "--to", local, "--state", c.state(1))
+    check(not os.path.exists(local), "the copy is on the host's disk")
+    check(read(original + ".old") == b"old", "the copy differs")
+
+    os.symlink(os.path.dirname(original), c.dir + "/link") # this path has a meaning on the host
+    paxfs("snapshot", "restore", "s", c.dir + "/link/", "--to", c.dir + "/copy")
+    check(read(c.dir + "/copy/file") == b"old", "--to has left the host")
+
+
+@test(nodes=1)
 def a_sole_mount_needs_no_selection(c):
     for path in c.dir, os.path.dirname(c.dir), os.path.dirname(os.path.dirname(c.dir)), c.node(1):
         os.chmod(path, os.stat(path).st_mode | 0o011)
