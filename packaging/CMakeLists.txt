@@ -51,7 +51,7 @@ install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md ${C
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ansible DESTINATION ${CMAKE_INSTALL_DOCDIR}/packaging) # where the manual's link leads
 # The manual also links to the descriptions of these source folders.
-foreach(folder consensus/arbiter fs/fuse/inotify fs/fuse/system migrate node/light node/quota node/transfer
+foreach(folder bench consensus/arbiter fs/fuse/inotify fs/fuse/system migrate node/light node/quota node/transfer
         rpc/proof tests volumes)
   install(FILES ${CMAKE_SOURCE_DIR}/${folder}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})
 endforeach()
