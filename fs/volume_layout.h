@@ -1,5 +1,5 @@
 /* fs/volume_layout.h: the names below the mount point that both the daemon and volumes/ know.
- * docs/internals/volumes.md describes them. */
+ * volumes/README.md describes them. */
 #ifndef FS_VOLUME_LAYOUT_H
 #define FS_VOLUME_LAYOUT_H
 
