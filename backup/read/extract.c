@@ -1,5 +1,5 @@
-/* A new file or directory is private (0600, 0700) until its contents are complete. Attributes are
- * set through a descriptor, so a symbolic link that appears under its name is not followed. */
+/* A file gets its name, and a directory its mode, only when its contents are complete. Attributes
+ * are set through a descriptor, so a symbolic link that appears under its name is not followed. */
 #include "backup/read/extract.h"
 
 #include <errno.h>
@@ -27,7 +27,7 @@ struct extractor {
     int to;
     bool is_new;          /* `to` was created for this extraction */
     bool has_default_acl; /* of `to`; new files inherit it */
-    /* A temporary directory with a link, named by inode number, to each file that has several. */
+    /* A temporary directory with each file that does not have all its names, by inode number. */
     int links;
     char xattr_names[XATTR_LIST_MAX];
     uint8_t data[WRITE_SIZE_MAX]; /* successive chunks, which share one write */
@@ -204,6 +204,8 @@ static int link_file(struct extractor *x, struct walk_entry *e, int dir)
     char number[24];
     struct stat st;
     snprintf(number, sizeof number, "%" PRIu64, e->attr.ino);
+    if (fstatat(dir, e->name, &st, AT_SYMLINK_NOFOLLOW) == 0)
+        return -EEXIST;
     bool exists = fstatat(x->links, number, &st, AT_SYMLINK_NOFOLLOW) == 0;
     int rc = exists ? 0 : write_file(x, e, x->links, number);
     if (rc < 0)
@@ -227,19 +229,14 @@ static int create_directory(struct walk_entry *e, int dir)
 static bool enter(void *extractor, struct walk_entry *e)
 {
     struct extractor *x = extractor;
-    int rc, dir = e->depth > 0 ? e->parent_fd : x->to;
+    const int dir = e->depth > 0 ? e->parent_fd : x->to;
     if (!e->name[0]) {
         e->fd = x->to;
         return true;
     }
     if (lost_chunks_has_file(x->out->lost, e->attr.ino))
         return false;
-    if (S_ISDIR(e->attr.mode))
-        rc = create_directory(e, dir);
-    else if (S_ISREG(e->attr.mode) && e->attr.nlink == 1)
-        rc = write_file(x, e, dir, e->name);
-    else /* only a regular file can be created and opened in one step */
-        rc = link_file(x, e, dir);
+    const int rc = S_ISDIR(e->attr.mode) ? create_directory(e, dir) : link_file(x, e, dir);
     if (rc < 0)
         report(x, e, "extract", -rc);
     x->out->files += rc == 0;

@@ -237,3 +237,18 @@ def a_path_with_its_mount_point_needs_no_quorum(c):
         c.kill(k)
     wait_until(lambda: run(PAXFS, "status", "--state", c.state(1), expect=None).code == 2, 30, "the quorum is lost")
     check_says(run(PAXFS, "backup", "ls", file, c.mnt(1, "www/index"), timeout=30), "Z /www/index\n")
+
+
+@test(nodes=1)
+def an_interrupted_extraction_leaves_no_unfinished_file_under_its_name(c):
+    pathlib.Path(c.mnt(1, "report")).write_bytes(os.urandom(3 << 20))
+    archive = os.path.join(c.dir, "interrupted.pax")
+    run(PAXFS, "backup", archive, "--state", c.state(1))
+    out = new_destination(c)
+    command = [PAXFS, "backup", "extract", archive, "/report", "--to", out]
+    for name in "INT", "KILL":
+        ended = subprocess.run(["strace", "-fo", os.devnull, "-etrace=/chown", "-einject=/chown:signal=" + name, *command],
+                               env=dict(os.environ, TMPDIR=c.dir), stderr=subprocess.DEVNULL, check=False)
+        check(ended.returncode != 0 and "report" not in os.listdir(out), "after SIG%s: %s" % (name, os.listdir(out)))
+    run(*command)
+    check(read(out, "report") == read(c.mnt(1, "report")), "the repeated command has not extracted the file")
