@@ -29,7 +29,7 @@ bool tree_snapshot_undo(const msgpack_object *snapshots, char *out, size_t room)
     const uint64_t oldest_s = admin_get_u64(snapshots, "oldest_time_s", 0);
     if (oldest_s == 0) {
         snprintf(out, room,
-                 "no snapshot yet; an automatic one is created each hour while less than %d %% of "
+                 "no snapshot; an automatic one is created each hour while less than %d %% of "
                  "the space is in use",
                  TREE_SNAPSHOT_YIELD_PERCENT);
         return admin_get_array(snapshots, "automatic_rules")->size > 0;

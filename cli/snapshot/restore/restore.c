@@ -136,6 +136,15 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     return rc;
 }
 
+/* An automatic snapshot could otherwise yield to the restore's own changes. */
+static int keep_source(const struct restore *r)
+{
+    char state_dir[PATH_MAX];
+    if (place_state_dir(&r->source, state_dir) < 0)
+        return -1;
+    return snapshot_client_make_ordinary(state_dir, r->snapshot);
+}
+
 static int restore(struct restore *r)
 {
     const char *name = place_name(&r->source)[0] ? place_name(&r->source) : ".";
@@ -150,12 +159,25 @@ static int restore(struct restore *r)
     if (rc == 0 && lost_data_is_suspected(r->state_dir))
         rc = lost_data_find(&r->lost, from, name, r->source.path);
     if (rc == 0)
+        rc = keep_source(r);
+    if (rc == 0)
         rc = copy_and_install(r, from, name, to, exists > 0);
     if (from >= 0)
         close(from);
     if (to >= 0)
         close(to);
     return rc == 0 ? 0 : -1;
+}
+
+/* An exchange with another path would hide that one among the previous versions. */
+static int check_name(const struct restore *r)
+{
+    if (strcmp(place_name(&r->source), place_name(&r->target)) == 0)
+        return 0;
+    complain("%s is not a previous version of %s, which has another name; nothing was restored. "
+             "Give the path that was restored, or move the version with mv",
+             r->source.path, r->target.path);
+    return -1;
 }
 
 static int restore_previous(struct restore *r)
@@ -165,7 +187,8 @@ static int restore_previous(struct restore *r)
         return -1;
     int rc = previous_open(&kept, &r->source);
     if (rc == 0) {
-        rc = check_target(r, kept.parent) < 0 || find_daemon(r) < 0 ? -1 : install(r, &kept);
+        rc = check_name(r) < 0 || check_target(r, kept.parent) < 0 ? -1 : find_daemon(r);
+        rc = rc < 0 ? -1 : install(r, &kept);
         staging_close(&kept);
     }
     close(kept.parent);
@@ -259,15 +282,6 @@ static int print_result(const struct restore *r, bool as_json)
     return print_packed(stdout, &b, print_json);
 }
 
-/* An automatic snapshot could otherwise yield to the restore's own changes. */
-static int keep_source(const struct restore *r)
-{
-    char state_dir[PATH_MAX];
-    if (place_state_dir(&r->source, state_dir) < 0)
-        return -1;
-    return snapshot_client_make_ordinary(state_dir, r->snapshot);
-}
-
 int snapshot_restore(int argc, char **argv)
 {
     const char *to = NULL, *state = nullptr;
@@ -310,7 +324,7 @@ int snapshot_restore(int argc, char **argv)
     int pin = place_pin_snapshot(&r.source, r.snapshot);
     /* After a failure, the mount may lack the quorum for this lookup. */
     bool is_missing = versions_is_missing(&r.source, r.snapshot);
-    int rc = pin < 0 || is_missing || o.is_dry_run ? 0 : keep_source(&r);
+    int rc = !is_in_place || pin < 0 || is_missing || o.is_dry_run ? 0 : keep_source(&r);
     if (rc == 0)
         rc = is_in_place ? in_place_restore(r.snapshot, &r.target, &o) : restore(&r);
     if (rc == 0 && !is_in_place)

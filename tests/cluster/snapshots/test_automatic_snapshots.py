@@ -118,6 +118,7 @@ def a_deletion_can_be_undone_and_its_data_expires_after_the_schedule_is_turned_o
     source, permanent = clocks.next_snapshot(), clocks.next_snapshot()
     shutil.rmtree(c.mnt(1, "project"))
     run(PAXFS, "snapshot", "restore", source, c.mnt(1, "missing"), expect=1)
+    run(PAXFS, "snapshot", "restore", source, c.mnt(1, "project"), "--to", c.mnt(1, "missing", "copy"), expect=1)
     run(PAXFS, "snapshot", "restore", source, c.mnt(1, "project"), "--in-place", "--dry-run")
     snapshot(c, 1, "access", "all")
     for path in c.dir, os.path.dirname(c.dir), os.path.dirname(os.path.dirname(c.dir)), c.node(1):

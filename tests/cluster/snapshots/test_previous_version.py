@@ -129,6 +129,7 @@ def getting_a_version_back_refuses_wrong_paths_and_locked_files(c):
     for arguments, message in (((file, kept), "is not a previous version"), ((c.mnt(1), file), "is not a previous version"),
                                ((os.path.dirname(kept), file), "is not a previous version"),
                                ((kept, os.path.dirname(kept)), "nothing was restored"),
+                               ((kept, top + "/other"), "another name"),
                                ((kept + "x", file), "cannot find"), ((kept, c.mnt(1)), "is a mount point"),
                                ((kept, file, "--in-place"), "excludes"), ((kept, file, "--to", top + "/x"), "excludes")):
         check_says(restore("--previous", *arguments, expect=1), message)
